@@ -20,6 +20,7 @@ impl Subject for Engine {
     fn start(&self, arguments: &[&str], output: File) -> Child {
         let mut command = self.longhaul(arguments);
         command
+            .env("XDG_STATE_HOME", self.folder())
             .stdout(output.try_clone().unwrap())
             .stderr(output)
             .spawn()

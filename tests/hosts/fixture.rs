@@ -273,6 +273,7 @@ impl Fixture {
         self.bridged.nodes[self.hosts].begin(move || {
             Command::new(env!("CARGO_BIN_EXE_longhaul"))
                 .args(&arguments)
+                .env("XDG_STATE_HOME", &folder)
                 .current_dir(folder)
                 .env_remove("LONGHAUL_SSH")
                 .stdin(Stdio::null())
@@ -301,6 +302,7 @@ impl Fixture {
         self.bridged.nodes[node].begin(move || {
             Command::new(program)
                 .args(&arguments)
+                .env("XDG_STATE_HOME", &folder)
                 .current_dir(folder)
                 .env_remove("LONGHAUL_SSH")
                 .stdin(Stdio::null())

@@ -22,6 +22,8 @@ mod programs;
 #[path = "../compat/recorded.rs"]
 mod recorded;
 mod recording;
+mod refresh;
+mod refresh_loop;
 mod released_files;
 mod replay;
 mod run;

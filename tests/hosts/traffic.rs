@@ -67,6 +67,15 @@ fn judge(what: &str, expected_ms: f64, probe: impl Fn() -> f64) -> Result<(), St
     }
 }
 
+#[track_caller]
+fn assert_all_pass(threads: Vec<JoinHandle<Result<(), String>>>) {
+    let problems: Vec<String> = threads
+        .into_iter()
+        .filter_map(|probes| probes.join().unwrap().err())
+        .collect();
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
+}
+
 impl Site {
     fn start_probes(
         &self,
@@ -105,11 +114,18 @@ impl Site {
                 }
             }
         }
-        let problems: Vec<String> = threads
-            .into_iter()
-            .filter_map(|probes| probes.join().unwrap().err())
-            .collect();
-        assert!(problems.is_empty(), "{}", problems.join("\n"));
+        assert_all_pass(threads);
+    }
+
+    /// Asserts the round-trip times that `ping` measures from hosts to names or addresses.
+    #[track_caller]
+    pub(crate) fn assert_pings(&self, paths: impl Iterator<Item = (usize, String, f64)>) {
+        let threads = paths.map(|(from, destination, expected_ms)| {
+            let what = format!("ping from {} to {destination}", name(from));
+            let probes = move || judge(&what, expected_ms, || ping_ms(&destination));
+            self.fixture.node(from).begin(move || thread::spawn(probes))()
+        });
+        assert_all_pass(threads.collect());
     }
 
     /// Asserts the round-trip times h1–h2, h1–h3 and h2–h3.

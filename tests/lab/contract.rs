@@ -20,6 +20,7 @@ impl Subject for Lab {
     fn start(&self, arguments: &[&str], output: File) -> Child {
         let mut command = self.0.command(arguments);
         command
+            .env("XDG_STATE_HOME", self.folder())
             .stdin(Stdio::null())
             .stdout(output.try_clone().unwrap())
             .stderr(output);
@@ -85,6 +86,11 @@ fn cut_paths_meet_the_contract() {
 #[test]
 fn plans_meet_the_contract() {
     check(&[Part::Plans]);
+}
+
+#[test]
+fn refreshes_meet_the_contract() {
+    check(&[Part::Refreshing]);
 }
 
 impl Mesh for Lab {

@@ -218,6 +218,47 @@ fn timed_changes_survive_an_upgrade_and_end() {
     });
 }
 
+#[test]
+fn refresh_keeps_the_changes_of_release_0_7() {
+    // The build may need the network, which the namespaces lack.
+    let released = program::v0_7();
+    in_own_namespaces(|| {
+        let mut fixture = Fixture::with_separate_kernels(2);
+        fixture.inventory("edge.yaml", by_v4, |host| {
+            format!("addresses: [{}]", v4(host))
+        });
+        fixture.write("near.csv", "0,10\n10,0\n");
+        fixture.write("far.csv", "0,50\n50,0\n");
+        let current = Path::new(CURRENT);
+        install(&fixture, &released);
+        succeed(&fixture, &released, "apply near.csv --for 1h");
+        succeed(
+            &fixture,
+            &released,
+            "set n2 n1 --delay +100ms --per-packet true",
+        );
+        succeed(&fixture, &released, "partition n2 n1 --one-way --for 1h");
+
+        succeed(&fixture, current, "apply far.csv --for 1h --refresh");
+        assert!(fixture.ping_ms(0, 1).is_infinite());
+
+        // The host that holds both changes comes back with a new agent.
+        fixture.shut_down(1);
+        install(&fixture, current);
+        fixture.boot(1);
+        succeed(&fixture, current, "apply far.csv --for 1h --refresh");
+        assert!(fixture.ping_ms(0, 1).is_infinite());
+
+        succeed(&fixture, &released, "heal");
+        assert_round_trip(&fixture, 200.0);
+        for program in [current, &released] {
+            let status = succeed(&fixture, program, "status");
+            assert!(status.contains("per packet"), "{status}");
+        }
+        succeed(&fixture, current, "clear");
+    });
+}
+
 /// Ends the processes of `program` in this test's namespace. A timer of 0.5.0 outlives `clear`.
 fn stop_timers(program: &Path) {
     let program = program.canonicalize().unwrap();

@@ -12,6 +12,10 @@ pub(crate) fn v0_5() -> PathBuf {
     find_or_build("LONGHAUL_RELEASED_0_5", "043886dee59a")
 }
 
+pub(crate) fn v0_7() -> PathBuf {
+    find_or_build("LONGHAUL_RELEASED_0_7", "40962d57d76f")
+}
+
 /// Returns the binary that `variable` names, or else one that is built on first use.
 fn find_or_build(variable: &str, commit: &str) -> PathBuf {
     if let Some(program) = std::env::var_os(variable) {

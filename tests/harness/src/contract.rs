@@ -4,6 +4,7 @@
 //! The sixth rule, that only the right namespace is changed, needs a container engine that reports
 //! wrong data. It is checked in `tests/containers/contract.rs`.
 
+mod refreshing;
 pub mod sequences;
 
 use crate::wait_until;
@@ -171,13 +172,20 @@ pub enum Part {
     Holding,
     CutPaths,
     Plans,
+    Refreshing,
     /// Leaves the testbed with one more node, unless its nodes are fixed.
     Membership,
 }
 
 /// Checks rules 1 to 5 of the testbed contract. The testbed must start without delays.
 pub fn check(subject: &mut dyn Subject) {
-    let all = [Part::Holding, Part::CutPaths, Part::Plans, Part::Membership];
+    let all = [
+        Part::Holding,
+        Part::CutPaths,
+        Part::Plans,
+        Part::Refreshing,
+        Part::Membership,
+    ];
     check_parts(subject, &all);
 }
 
@@ -200,6 +208,7 @@ pub fn check_parts(subject: &mut dyn Subject, parts: &[Part]) {
             }
             Part::CutPaths => suite.cut_path_is_measured(),
             Part::Plans => suite.plans(),
+            Part::Refreshing => suite.refreshing(),
             Part::Membership => suite.membership_is_looked_up(),
         }
     }

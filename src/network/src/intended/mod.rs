@@ -69,8 +69,8 @@ pub use rule_fields::{RULE_FIELDS, RuleField};
 #[doc(hidden)]
 pub use rules::{
     ActiveFault, ActiveRejection, AffectedServices, Expiry, FaultCommand, NameScope, NodeRejection,
-    NodeRules, PacketClass, Partition, PortFilter, Rejection, RejectionSettings, RuleChange,
-    RuleError, Rules, ServerFilter,
+    NodeRules, PacketClass, Partition, PortFilter, RefreshStamp, Rejection, RejectionSettings,
+    RuleChange, RuleError, Rules, ServerFilter,
 };
 pub(crate) use shared_links::{LinkProvenance, LinkSet, SharedLinkError, converge};
 #[doc(hidden)]

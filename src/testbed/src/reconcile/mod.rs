@@ -29,6 +29,8 @@ pub enum Drift {
     EarlierNetwork(NodeName),
     #[error("missed a change that its peers have; `apply --refresh` or the next change adds it")]
     MissedChange,
+    #[error("missed a matrix that `{0}` has; the next `apply --refresh` adds it")]
+    MissedRefresh(NodeName),
     #[error("other rules than its peers list; repeat the last changes, or `clear` the hosts")]
     OtherRules,
     #[error("outdated addresses of `{0}`; `apply --refresh` or the next change updates them")]
@@ -222,7 +224,8 @@ impl Observation {
                 // Other testbeds have a process that gives all nodes the same rules.
                 None if observed.membership.is_none() => None,
                 None => self
-                    .drift(observed, &self.desired_rules(observed))
+                    .missed_refresh(observed)
+                    .or_else(|| self.drift(observed, &self.desired_rules(observed)))
                     .or_else(|| {
                         self.lacks_listed_rules(observed, &listed)
                             .then_some(Drift::OtherRules)
@@ -231,6 +234,20 @@ impl Observation {
             differences.extend(drift.map(|drift| (*node, drift)));
         }
         differences
+    }
+
+    /// Compares a node's matrix with that of the latest refresh among its peers.
+    fn missed_refresh(&self, observed: &ObservedNode) -> Option<Drift> {
+        let stamps = self
+            .peers(observed)
+            .filter_map(|peer| Some((peer.rules.refresh?, peer)));
+        let (latest, peer) = stamps.max_by_key(|(stamp, _)| stamp.time)?;
+        let has_it = observed
+            .rules
+            .refresh
+            .is_some_and(|own| own.matrix == latest.matrix);
+        (has_network(&observed.status) && !has_it)
+            .then(|| Drift::MissedRefresh(self.name(peer).clone()))
     }
 
     /// Returns `true` if a node without a network disagrees with the rules of all nodes. Such a

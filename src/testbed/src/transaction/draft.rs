@@ -138,15 +138,17 @@ impl<'a> Draft<'a> {
         match self.edit.base {
             BaseChange::Replace(rows) => rows.to_vec(),
             BaseChange::Refresh(matrix) => self.without_new_absent_nodes(matrix),
-            BaseChange::Keep => {
-                let mut rows = self.before.clone();
-                for observed in &self.observation.nodes {
-                    let scope = observed.scope(&self.edit.scope);
-                    rows[observed.node] = observed.readdressed(&scope.nodes);
-                }
-                rows
-            }
+            BaseChange::Keep => self.readdressed(),
         }
+    }
+
+    fn readdressed(&self) -> Vec<Row> {
+        let mut rows = self.before.clone();
+        for observed in &self.observation.nodes {
+            let scope = observed.scope(&self.edit.scope);
+            rows[observed.node] = observed.readdressed(&scope.nodes);
+        }
+        rows
     }
 
     /// Leaves out the paths to absent nodes that no peer delays yet, so that their own latency can
@@ -154,9 +156,10 @@ impl<'a> Draft<'a> {
     fn without_new_absent_nodes(&self, matrix: &MatrixRefresh) -> Vec<Row> {
         let nodes = &self.edit.scope.nodes;
         let unimpaired = PathImpairments::default();
+        let before = self.readdressed();
         let mut rows = matrix.rows.clone();
         for &to in self.stored.absent.keys() {
-            let mut senders = self.before.iter();
+            let mut senders = before.iter();
             if senders.all(|row| row.as_applied().to_node(&nodes[to]) == unimpaired) {
                 for (from, row) in rows.iter_mut().enumerate() {
                     row.set_to_node(nodes, (from, to), &unimpaired);
@@ -178,6 +181,7 @@ impl<'a> Draft<'a> {
         if let Some(matrix) = edit.refresh() {
             if let RuleCopies::PerHost(copies) = &mut self.rules {
                 host_rules::restore(stored, observation, copies);
+                host_rules::stamp(copies, &edit.scope.nodes, base, stored.now);
             }
             let stay = matrix.stay.filter(|_| !stored.needs_lease);
             let end = stay.map(|stay| Expiry::at(stored.now.time() + stay));
@@ -191,9 +195,7 @@ impl<'a> Draft<'a> {
         };
         match &mut self.rules {
             RuleCopies::Shared(rules) => {
-                if change.is_standalone() {
-                    rules.begin_at(stored.now.time());
-                }
+                rules.begin_at(stored.now);
                 let paths = rules.record(change, &edit.scope, regions, base);
                 self.recorded.paths.extend(paths.map_err(mismatch)?);
             }
@@ -281,6 +283,10 @@ impl<'a> Draft<'a> {
         let nodes = self.targets().map(|(position, observed)| {
             let scope = observed.scope(&self.edit.scope);
             let mut row = observed.readdressed(&scope.nodes);
+            if row.paths != observed.status.row.paths {
+                // The agent needs the new addresses to end temporary rules.
+                observed.rules.store_in(&mut row, &scope, observed.node);
+            }
             // A rollback must not end a replay either.
             observed.continue_replay(&mut row, self.earlier.get(position), &scope);
             (observed.node, restorable(row, &observed.status))

@@ -20,7 +20,7 @@ pub struct RuleEdit<'a> {
     pub finalizer: Option<RowFinalizer<'a>>,
 }
 
-type RowFinalizer<'a> = &'a dyn Fn(&[Node], &mut [Row]);
+type RowFinalizer<'a> = &'a (dyn Fn(&[Node], &mut [Row]) + Sync);
 
 /// The change of the rows beneath the rules.
 #[derive(Debug, Clone, Copy)]

@@ -10,9 +10,12 @@ use crate::TestbedError;
 use crate::membership::{MemberRole, has_network};
 use crate::port::mismatch;
 use crate::reconcile::{Observation, ObservedNode};
-use longhaul_core::topology::NodeName;
-use longhaul_network::intended::{NameScope, Regions, RuleChange, RuleError, Rules};
-use longhaul_shaping::Row;
+use longhaul_core::random::fnv1a;
+use longhaul_core::topology::{Node, NodeName};
+use longhaul_network::intended::{
+    Expiry, NameScope, RefreshStamp, Regions, RuleChange, RuleError, Rules,
+};
+use longhaul_shaping::{ProtocolPorts, Row};
 
 #[derive(Default)]
 pub(super) struct RecordedChange {
@@ -111,6 +114,25 @@ pub(super) fn restore(stored: &StoredNetwork, observation: &Observation, copies:
         .collect();
     for (host, copy) in lost {
         copy.restore(observation.name(host), &peers, &absent);
+    }
+}
+
+/// Records that the hosts get the rows `base` at the time `now`. Their addresses do not count.
+pub(super) fn stamp(copies: &mut [Rules], nodes: &[Node], base: &[Row], now: Expiry) {
+    let mut matrix: u64 = 0;
+    for (sender, row) in nodes.iter().zip(base) {
+        for receiver in nodes {
+            let path = row.to_node(receiver);
+            for (service, impairment) in [(ProtocolPorts::All, path.all)].iter().chain(&path.ports)
+            {
+                let text = format!("{} {} {service} {impairment}", sender.name, receiver.name);
+                matrix = matrix.wrapping_add(fnv1a(text.bytes()));
+            }
+        }
+    }
+
+    for copy in copies {
+        copy.refresh = Some(RefreshStamp { time: now, matrix });
     }
 }
 

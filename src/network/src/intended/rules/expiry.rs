@@ -52,6 +52,7 @@ impl Rules {
         self.links = LinkRules::default();
         self.profiles.clear();
         self.network_end = None;
+        self.refresh = None;
         self.is_standalone = true;
     }
 }

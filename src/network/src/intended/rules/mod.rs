@@ -50,6 +50,7 @@ pub use self::port_filter::PortFilter;
 pub use self::rejection::{
     ActiveRejection, NodeRejection, Rejection, RejectionSettings, ServerFilter,
 };
+pub use self::restoration::RefreshStamp;
 pub use self::serialization::NodeRules;
 use self::setting::{PathSetting, SettingEffect, effects, signed};
 use super::resolved_rule::NodePair;
@@ -106,6 +107,9 @@ pub struct Rules {
     journal: Option<Journal>,
     #[serde(skip_serializing_if = "Option::is_none")]
     network_end: Option<Expiry>,
+    /// The last refresh that this copy has got, if the nodes have their own copies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refresh: Option<RefreshStamp>,
 }
 
 fn list(partitions: &[Partition]) -> String {

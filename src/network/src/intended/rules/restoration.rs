@@ -5,9 +5,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Rules;
+use serde::{Deserialize, Serialize};
+
 use super::node_selection::PathSelection;
+use super::{Expiry, Rules};
 use longhaul_core::topology::NodeName;
+
+/// Identifies a refresh, so that a host which has missed a new matrix can be told from its peers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RefreshStamp {
+    pub time: Expiry,
+    /// A hash of the impairments of all paths.
+    pub matrix: u64,
+}
 
 /// A `set` rule, partition or rejection.
 trait PathBound: Clone + PartialEq {

@@ -1,7 +1,6 @@
 //! The form in which rules travel in rows and between processes.
 
 use std::collections::BTreeSet;
-use std::time::SystemTime;
 
 use super::{Expiry, NameScope, NodeRejection, RuleError, Rules};
 use longhaul_core::topology::{NodeIndex, NodeName};
@@ -36,12 +35,10 @@ impl Rules {
         }
     }
 
-    /// Makes new rules count as more recent than any from before `now`, which a host that has
-    /// missed a `clear` may still have.
-    pub fn begin_at(&mut self, now: SystemTime) {
-        if self.version == 0 {
-            self.version = Expiry::at(now).0;
-        }
+    /// Makes the next change count as more recent than any from before `now`, such as one that a
+    /// node has kept when it missed a rollback. Equal changes of two commands then differ too.
+    pub fn begin_at(&mut self, now: Expiry) {
+        self.version = self.version.max(now.0);
     }
 
     /// Returns the hosts that the last change named.

@@ -1,0 +1,191 @@
+//! Single runs of `apply --refresh`, and `verify` on delayed hosts. `refresh_loop` has the loop.
+
+use std::fs::{self, File};
+use std::time::{Duration, Instant, SystemTime};
+
+use serde_json::Value;
+
+use crate::fixture::in_own_namespaces;
+use crate::site::{APPLIED_MS, Layout, Site, assert_line};
+use crate::traffic::CUT;
+
+const REFRESH: &str = "apply net.csv --for 10m --refresh --hosts h1,h2,h3";
+
+#[test]
+fn plain_apply_names_the_option_for_a_dead_host() {
+    in_own_namespaces(|| {
+        let mut site = Site::new(Layout::Flat, 3);
+        site.fixture.go_offline(2);
+
+        let printed = site.run("apply net.csv --for 10m --hosts h1,h2,h3", 2);
+        assert!(printed.contains("--refresh"), "{printed}");
+        site.assert_pairs(&[(0, 1, 0.0)]);
+
+        site.run(&format!("{REFRESH} --json=result.json"), 1);
+        let result = fs::read_to_string(site.fixture.path("result.json")).unwrap();
+        let result: Value = result.parse().unwrap();
+        let missed = result["not_served"].as_object().unwrap();
+        assert_eq!(Vec::from_iter(missed.keys()), ["h3"]);
+        site.assert_pairs(&[(0, 1, APPLIED_MS)]);
+    });
+}
+
+#[test]
+fn silent_hosts_cost_one_login_timeout_together() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::Flat, 4);
+        let refresh = format!("{REFRESH},h4");
+        site.run(&refresh, 0);
+
+        for host in [0, 2] {
+            let drop = "nft 'table inet dead {
+                chain input { type filter hook input priority 0; tcp dport 22 drop; }
+            }'";
+            site.shell_on(host, drop);
+        }
+        let start = Instant::now();
+        let printed = site.run(&refresh, 1);
+        let elapsed = start.elapsed();
+
+        assert_line(&printed, &["lost: `h1`", "timed out"]);
+        assert_line(&printed, &["lost: `h3`", "timed out"]);
+        // A login has 10 seconds.
+        assert!(elapsed < Duration::from_secs(20), "{elapsed:?}");
+        site.assert_pairs(&[(1, 3, APPLIED_MS)]);
+    });
+}
+
+#[test]
+fn rebooted_host_gets_its_faults_back_with_their_ends() {
+    in_own_namespaces(|| {
+        let mut site = Site::new(Layout::Flat, 3);
+        site.run(REFRESH, 0);
+        site.run("partition h3 h1 --one-way --for 20s --hosts h1,h2,h3", 0);
+        let end = Instant::now() + Duration::from_secs(20);
+        site.run("set h3 h2 --delay +50ms --hosts h1,h2,h3", 0);
+        site.fixture.shut_down(2);
+        site.fixture.boot(2);
+
+        assert_line(&site.run(REFRESH, 0), &["back: `h3`", "reboot"]);
+        let is_cut = site.round_trip_ms(2, 0) == CUT;
+        assert!(is_cut || Instant::now() + Duration::from_secs(2) > end);
+
+        site.wait_for_round_trip(2, 0, APPLIED_MS);
+        site.assert_triangle([APPLIED_MS, APPLIED_MS, APPLIED_MS + 50.0]);
+        site.run("status --hosts h1,h2,h3", 0);
+    });
+}
+
+#[test]
+fn host_that_missed_a_new_matrix_fails_status_and_verify() {
+    in_own_namespaces(|| {
+        let mut site = Site::new(Layout::Flat, 3);
+        site.run(REFRESH, 0);
+        site.fixture.go_offline(2);
+        site.fixture
+            .write("net.csv", ",h1,h2,h3\nh1,0,5,5\nh2,5,0,5\nh3,5,5,0\n");
+        site.run(REFRESH, 1);
+        site.fixture.come_online(2);
+
+        let status = site.run("status --hosts h1,h2,h3", 1);
+        assert_line(&status, &["h3", "missed a matrix"]);
+        let verify = "verify net.csv --probes 3 --tolerance 15ms --hosts h1,h2,h3";
+        assert_line(&site.run(verify, 1), &["FAIL", "on testbed `hosts`"]);
+
+        site.run(REFRESH, 0);
+        site.run("status --hosts h1,h2,h3", 0);
+        site.assert_triangle([10.0; 3]);
+    });
+}
+
+#[test]
+fn verify_can_require_delays() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::Flat, 2);
+        let verify = "verify net.csv --probes 3 --tolerance 45ms --hosts h1,h2";
+
+        assert_line(&site.run(verify, 0), &["PASS", "only for this test"]);
+        assert_line(
+            &site.run(&format!("{verify} --require-delays"), 1),
+            &["FAIL"],
+        );
+        site.wait_until_clean();
+    });
+}
+
+#[test]
+fn printed_end_is_the_earliest() {
+    in_own_namespaces(|| {
+        let mut site = Site::new(Layout::Flat, 3);
+        site.run("apply net.csv --for 3w --hosts h1,h2,h3", 0);
+        site.fixture.shut_down(2);
+        site.fixture.boot(2);
+
+        let latest = SystemTime::now() + Duration::from_secs(20 * 60);
+        for command in [
+            "apply net.csv --for 10m --hosts h1,h2,h3",
+            &format!("{REFRESH} -v"),
+            "status --hosts h1,h2,h3",
+        ] {
+            let printed = site.run(command, 0);
+            let times = printed.split("until ").skip(1).filter_map(|rest| rest.get(..20));
+            let last = times.filter_map(|time| humantime::parse_rfc3339(time).ok()).max();
+            assert!(last.unwrap() < latest, "{printed}");
+        }
+    });
+}
+
+#[test]
+fn simultaneous_operators_never_fail_each_other() {
+    in_own_namespaces(|| {
+        let mut site = Site::new(Layout::Flat, 3);
+        for round in 0..4 {
+            let lists = ["h1,h2,h3", "h3,h2,h1", "h2,h3,h1"];
+            let runs = lists.map(|list| {
+                site.is_second_operator ^= true;
+                let line = REFRESH.replace("h1,h2,h3", list);
+                let log = site.fixture.path(&format!("{round}-{list}.log"));
+                let arguments = Vec::from_iter(line.split(' '));
+                (site.spawn(&arguments, File::create(&log).unwrap()), log)
+            });
+
+            for (mut run, log) in runs {
+                let is_success = run.wait().unwrap().success();
+                assert_eq!((is_success, &*fs::read_to_string(log).unwrap()), (true, ""));
+            }
+        }
+        site.assert_triangle([APPLIED_MS; 3]);
+    });
+}
+
+#[test]
+fn addresses_that_bypass_the_delays_fail_status_and_measure() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::TwoNetworks, 2);
+        let inventory = "apiVersion: longhaul/v1\ntestbed: edge\nhosts:
+  - {name: h1, addresses: [10.10.1.1]}
+  - {name: h2, addresses: [10.10.1.2]}\n";
+        site.fixture.write("edge.yaml", inventory);
+        let added = "ip address add 10.10.1.32/24 dev eth1";
+        let replaced = "ip address flush dev eth1; ip address add 10.10.1.42/24 dev eth1";
+
+        for (hosts, script, address) in [
+            ("edge.yaml", replaced, "10.10.1.42"),
+            ("h1,h2", added, "10.10.1.32"),
+        ] {
+            let run = |command: &str, code| site.run(&format!("{command} --hosts {hosts}"), code);
+            run("apply net.csv --for 10m --refresh", 0);
+            site.shell_on(1, script);
+
+            assert_line(&run("status", 1), &["h1", "addresses of `h2`"]);
+            assert_line(&run("measure --probes 2", 1), &["addresses of `h2`"]);
+            assert_line(
+                &run("apply net.csv --for 10m --refresh", 0),
+                &["back: `h2`"],
+            );
+            run("status", 0);
+            site.assert_destination(0, address, APPLIED_MS);
+            run("clear", 0);
+        }
+    });
+}

@@ -1,0 +1,408 @@
+//! Runs the manual's cron line as a loop, with seeded incidents between its runs. After each run,
+//! ping judges the paths, and a model the exit code and the output.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::fs;
+use std::path::Path;
+
+use longhaul_core::random::fnv1a;
+
+use crate::fixture::in_own_namespaces;
+use crate::site::{Layout, Site, name};
+use crate::traffic::CUT;
+
+const HOSTS: usize = 4;
+
+const CRON_LINE: &str = "apply --hosts edge.yaml net.csv --for 1h --refresh";
+
+/// An inventory may name the network by its interface, or by addresses.
+const INVENTORY: &str = "apiVersion: longhaul/v1
+testbed: edge
+hosts:
+  - {name: h1, interface: eth1}
+  - {name: h2, interface: eth1}
+  - {name: h3, addresses: [10.10.1.3]}
+  - {name: h4, addresses: [10.10.1.4]}
+";
+
+/// The round trips of the matrices. They differ by more than a ping may be late.
+const ROUND_TRIPS_MS: [u32; 3] = [10, 60, 110];
+
+type Pair = (usize, usize);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Condition {
+    Up,
+    /// The host refuses ssh, and keeps its delays.
+    Offline,
+    /// The host's network for ssh is down, so a login takes until its timeout.
+    Unplugged,
+    ShutDown,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Host {
+    condition: Condition,
+    /// The last byte of the address.
+    address: usize,
+    /// True if the last run has found the host down.
+    is_lost: bool,
+    /// True if the host has rebooted, or changed its address, since the last run.
+    has_changed: bool,
+}
+
+/// The resources that must not grow.
+#[derive(Debug)]
+struct Footprint {
+    processes: usize,
+    descriptors: usize,
+    memory_kib: u64,
+    files: usize,
+    file_bytes: u64,
+}
+
+struct Loop {
+    site: Site,
+    random: u64,
+    hosts: [Host; HOSTS],
+    matrix: BTreeMap<Pair, u32>,
+    /// The round trips that the second operator has set, and the pairs that are cut.
+    settings: BTreeMap<Pair, u32>,
+    cuts: Vec<Pair>,
+    /// The number of incidents of each kind so far.
+    incidents: BTreeMap<&'static str, usize>,
+}
+
+fn pairs() -> impl Iterator<Item = Pair> {
+    (0..HOSTS).flat_map(|first| (first + 1..HOSTS).map(move |second| (first, second)))
+}
+
+impl Loop {
+    fn new(seed: u64) -> Self {
+        let site = Site::new(Layout::TwoNetworks, HOSTS);
+        site.fixture.write("edge.yaml", INVENTORY);
+        let host = |index| Host {
+            condition: Condition::Up,
+            address: index + 1,
+            is_lost: false,
+            has_changed: false,
+        };
+        let this = Self {
+            site,
+            random: seed,
+            hosts: std::array::from_fn(host),
+            matrix: pairs().map(|pair| (pair, ROUND_TRIPS_MS[1])).collect(),
+            settings: BTreeMap::new(),
+            cuts: Vec::new(),
+            incidents: BTreeMap::new(),
+        };
+        this.site.fixture.write("net.csv", &this.matrix_text());
+        this
+    }
+
+    fn below(&mut self, limit: usize) -> usize {
+        self.random = fnv1a(self.random.to_le_bytes().into_iter());
+        usize::try_from(self.random >> 33).unwrap() % limit
+    }
+
+    fn count(&mut self, kind: &'static str, detail: &str) {
+        println!("== {kind} {detail}");
+        *self.incidents.entry(kind).or_default() += 1;
+    }
+
+    fn is_up(&self, host: usize) -> bool {
+        self.hosts[host].condition == Condition::Up
+    }
+
+    /// Returns the matrix, with a spare node.
+    fn matrix_text(&self) -> String {
+        let mut text = ",h1,h2,h3,h4,h5\n".to_owned();
+        for from in 0..=HOSTS {
+            text += &name(from);
+            for to in 0..=HOSTS {
+                let round_trip = self.matrix.get(&(from.min(to), from.max(to)));
+                let spare = u32::from(from != to);
+                write!(text, ",{}", round_trip.map_or(spare, |ms| ms / 2)).unwrap();
+            }
+            text.push('\n');
+        }
+        text
+    }
+
+    fn round(&mut self) {
+        if self.below(12) == 0 {
+            return self.run_with_half_a_file();
+        }
+
+        if self.below(2) == 0 {
+            self.change_faults();
+        }
+        for _ in 0..self.below(3) {
+            let host = self.below(HOSTS);
+            let down = (0..HOSTS).find(|host| !self.is_up(*host));
+            match (self.below(8), down) {
+                (0..=2, Some(down)) => self.revive(down),
+                (3, _) => self.readdress(host),
+                (4, _) => self.edit_matrix(),
+                _ => self.fail(host),
+            }
+        }
+        self.run_and_judge();
+    }
+
+    fn fail(&mut self, host: usize) {
+        let down = (0..HOSTS).filter(|host| !self.is_up(*host)).count();
+        if !self.is_up(host) || down >= 2 {
+            return;
+        }
+
+        // A fault outlasts the reboot of one end, as the other keeps it. The first host stays, so
+        // that its agent would show a leak.
+        let is_settled =
+            |it: &Host| it.condition == Condition::Up && !it.is_lost && !it.has_changed;
+        let may_reboot = host > 0 && self.hosts.iter().all(is_settled);
+        let kind = self.below(if may_reboot { 9 } else { 4 });
+        self.hosts[host].condition = match kind {
+            0 => Condition::Unplugged,
+            1..=3 => Condition::Offline,
+            _ => Condition::ShutDown,
+        };
+        match self.hosts[host].condition {
+            Condition::Unplugged => self.site.shell_on(host, "ip link set eth0 down"),
+            Condition::Offline => self.site.fixture.go_offline(host),
+            _ => self.site.fixture.shut_down(host),
+        }
+        self.count(
+            "dead host",
+            &format!("{}: {:?}", name(host), self.hosts[host].condition),
+        );
+
+        // This reboot falls between two runs.
+        if kind >= 7 {
+            self.revive(host);
+        }
+    }
+
+    fn revive(&mut self, host: usize) {
+        println!("== {} returns", name(host));
+        match std::mem::replace(&mut self.hosts[host].condition, Condition::Up) {
+            Condition::Up => {}
+            Condition::Offline => self.site.fixture.come_online(host),
+            Condition::Unplugged => {
+                self.site.shell_on(host, "ip link set eth0 up");
+                self.site.shell_on(HOSTS, "ip neighbour flush all");
+            }
+            Condition::ShutDown => {
+                self.site.fixture.boot(host);
+                self.hosts[host].has_changed = true;
+                self.count("reboot", &name(host));
+            }
+        }
+    }
+
+    fn readdress(&mut self, host: usize) {
+        let old = self.hosts[host].address;
+        // The host passes through 20 addresses of its own.
+        let new = (old + 10) % 200;
+        if self.hosts[host].has_changed {
+            return;
+        }
+
+        let script = format!(
+            "ip address del 10.10.1.{old}/24 dev eth1; ip address add 10.10.1.{new}/24 dev eth1"
+        );
+        self.site.shell_on(host, &script);
+        self.hosts[host].address = new;
+        self.hosts[host].has_changed = true;
+
+        let lines = self.hosts.iter().enumerate();
+        let lines = lines.map(|(index, it)| format!("10.10.1.{} {}\n", it.address, name(index)));
+        fs::write("/run/hosts", lines.collect::<String>()).unwrap();
+        self.count("new address", &name(host));
+    }
+
+    fn edit_matrix(&mut self) {
+        for pair in pairs() {
+            let round_trip = ROUND_TRIPS_MS[self.below(ROUND_TRIPS_MS.len())];
+            self.matrix.insert(pair, round_trip);
+        }
+        self.site.fixture.write("net.csv", &self.matrix_text());
+        self.count("new matrix", "");
+    }
+
+    /// Runs a command of the second operator, who has another home folder.
+    fn run_as_colleague(&mut self, command: &str) -> Option<i32> {
+        self.site.is_second_operator = true;
+        let (code, _) = self.site.try_run(&format!("{command} --hosts edge.yaml"));
+        self.site.is_second_operator = false;
+        code
+    }
+
+    fn change_faults(&mut self) {
+        let healthy = Vec::from_iter(pairs().filter(|(a, b)| self.is_up(*a) && self.is_up(*b)));
+        let pair = healthy[self.below(healthy.len())];
+        let [first, second] = [pair.0, pair.1].map(name);
+        let is_complete = healthy.len() == pairs().count();
+
+        match self.below(4) {
+            0 if !self.cuts.contains(&pair) => {
+                let command = format!("partition {first} {second} --for 2h");
+                assert_eq!(self.run_as_colleague(&command), Some(0));
+                self.cuts.push(pair);
+            }
+            1 => {
+                let command = format!("set {first} {second} --both --delay 80ms --for 2h");
+                assert_eq!(self.run_as_colleague(&command), Some(0));
+                self.settings.insert(pair, 160);
+            }
+            2 => {
+                // A host that is down may hold a partition, which makes the answer "no".
+                let code = self.run_as_colleague("heal");
+                assert!(code == Some(0) || code == Some(1) && !is_complete);
+                self.cuts.clear();
+            }
+            _ => {
+                assert_eq!(self.run_as_colleague("set --clear"), Some(0));
+                self.settings.clear();
+            }
+        }
+        self.count("fault", "");
+    }
+
+    fn run_with_half_a_file(&mut self) {
+        let text = self.matrix_text();
+        // Without only its last line break, the file is complete.
+        let length = self.below(text.len() - 2);
+        self.site.fixture.write("net.csv", &text[..length]);
+        self.count("half a file", &length.to_string());
+
+        let printed = self.site.run(CRON_LINE, 2);
+        assert!(printed.contains("net.csv"), "{printed}");
+        self.judge_paths();
+        self.site.fixture.write("net.csv", &text);
+    }
+
+    fn run_and_judge(&mut self) {
+        let mut expected = Vec::new();
+        for (index, host) in self.hosts.iter_mut().enumerate() {
+            let is_down = host.condition != Condition::Up;
+            if is_down && !host.is_lost {
+                expected.push(format!("lost: `{}`", name(index)));
+            } else if !is_down && (host.is_lost || host.has_changed) {
+                expected.push(format!("back: `{}`", name(index)));
+            }
+            host.is_lost = is_down;
+            host.has_changed &= is_down;
+        }
+
+        let is_any_lost = self.hosts.iter().any(|host| host.is_lost);
+        let printed = self.site.run(CRON_LINE, is_any_lost.into());
+        // An address that has left the inventory behind is worth a warning.
+        let news = printed.lines().filter(|line| !line.contains("inventory"));
+        let news = Vec::from_iter(news.map(|line| line.split(" of ").next().unwrap()));
+        assert_eq!(news, expected);
+        self.judge_paths();
+    }
+
+    fn judge_paths(&self) {
+        let healthy = pairs().filter(|(first, second)| self.is_up(*first) && self.is_up(*second));
+        let paths = healthy.flat_map(|pair| {
+            let round_trip = self.settings.get(&pair).unwrap_or(&self.matrix[&pair]);
+            let is_cut = self.cuts.contains(&pair);
+            let expected = if is_cut { CUT } else { f64::from(*round_trip) };
+            [
+                (pair.0, name(pair.1), expected),
+                (pair.1, name(pair.0), expected),
+            ]
+        });
+        self.site.assert_pings(paths);
+    }
+
+    /// Ends all incidents and faults, and returns what the first host and the operator use then.
+    fn settle(&mut self) -> Footprint {
+        (0..HOSTS).for_each(|host| self.revive(host));
+        self.run_and_judge();
+        for command in ["heal", "set --clear", "status"] {
+            assert_eq!(self.run_as_colleague(command), Some(0));
+        }
+        self.cuts.clear();
+        self.settings.clear();
+        self.run_and_judge();
+
+        let fixture = &self.site.fixture;
+        longhaul_harness::wait_until("the sessions end", || fixture.sessions(0).is_empty());
+        let processes = fixture.processes(0);
+        let folders = [fixture.path("first"), fixture.path("h0"), "/run".into()];
+        let sizes = Vec::from_iter(folders.iter().flat_map(|folder| file_sizes(folder)));
+        let descriptors = |pid| fs::read_dir(format!("/proc/{pid}/fd")).unwrap().count();
+        Footprint {
+            processes: processes.len(),
+            descriptors: processes.iter().map(descriptors).sum(),
+            memory_kib: processes
+                .iter()
+                .map(|pid| own_memory_kib(pid.as_raw()))
+                .sum(),
+            files: sizes.len(),
+            file_bytes: sizes.iter().sum(),
+        }
+    }
+}
+
+fn file_sizes(folder: &Path) -> Vec<u64> {
+    let entries = fs::read_dir(folder).unwrap().map(Result::unwrap);
+    entries
+        .flat_map(|entry| match entry.metadata().unwrap() {
+            metadata if metadata.is_dir() => file_sizes(&entry.path()),
+            metadata => vec![metadata.len()],
+        })
+        .collect()
+}
+
+/// Returns the resident memory of a process, without that of files.
+fn own_memory_kib(pid: i32) -> u64 {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+    let line = status.lines().find(|line| line.starts_with("RssAnon:"));
+    line.unwrap()
+        .split_whitespace()
+        .nth(1)
+        .unwrap()
+        .parse()
+        .unwrap()
+}
+
+fn run_loop(seed: u64, rounds: usize) {
+    let mut job = Loop::new(seed);
+    // The first run already meets a dead host.
+    job.site.fixture.go_offline(3);
+    job.hosts[3].condition = Condition::Offline;
+    job.run_and_judge();
+
+    (0..rounds / 3).for_each(|_| job.round());
+    let early = job.settle();
+    (rounds / 3..rounds).for_each(|_| job.round());
+    let late = job.settle();
+
+    let figures = format!("{:?}\nearly: {early:?}\nlate: {late:?}", job.incidents);
+    println!("{figures}");
+    assert_eq!(job.incidents.len(), 6, "an incident is missing: {figures}");
+    assert!(early.processes > 0 && early.files > 0, "{figures}");
+    assert!(
+        late.processes <= early.processes
+            && late.descriptors <= early.descriptors
+            && late.memory_kib <= early.memory_kib + 1_024
+            && late.files <= early.files
+            && late.file_bytes <= early.file_bytes + 1_024,
+        "{figures}"
+    );
+}
+
+#[test]
+fn short_loop_keeps_the_matrix_and_the_faults() {
+    in_own_namespaces(|| run_loop(1, 30));
+}
+
+#[test]
+fn long_loop_keeps_the_matrix_and_the_faults() {
+    in_own_namespaces(|| run_loop(2, 400));
+}
