@@ -242,6 +242,7 @@ impl Cluster {
     pub(crate) fn longhaul(&self, command: &str) -> Finished {
         let mut longhaul = Command::new(program("longhaul"));
         longhaul.env("LONGHAUL_KUBECTL", self.state.join("kubectl"));
+        longhaul.env("XDG_STATE_HOME", &self.state);
         finish(longhaul.args(command.split(' ')))
     }
 

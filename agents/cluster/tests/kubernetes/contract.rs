@@ -17,6 +17,7 @@ use crate::shared;
 fn spawn(cluster: &Cluster, arguments: &[&str], output: File) -> Child {
     Command::new(program("longhaul"))
         .env("LONGHAUL_KUBECTL", cluster.state.join("kubectl"))
+        .env("XDG_STATE_HOME", &cluster.state)
         .args(arguments)
         .stdin(Stdio::null())
         .stdout(output.try_clone().unwrap())

@@ -15,6 +15,7 @@ mod pods;
 mod processes;
 mod proxy;
 mod recording;
+mod refreshes;
 mod releases;
 mod rescheduling;
 mod rollback;
