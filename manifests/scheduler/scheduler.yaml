@@ -138,7 +138,7 @@ spec:
     metadata:
       annotations:
         # Of the ConfigMap: another configuration starts the scheduler again.
-        longhaul.dev/configuration: "76505a07f60dfe74"
+        longhaul.dev/configuration: "2b96c2371ab14d71"
       labels:
         app.kubernetes.io/name: longhaul-scheduler
         app.kubernetes.io/part-of: longhaul

@@ -163,7 +163,10 @@ pub(super) fn json(result: &LiveMeasurement) -> String {
 fn print(result: &LiveMeasurement, out: &mut dyn Write) -> io::Result<()> {
     let parts = MeasurementOutput::from_live(result);
     let mut messages = [parts.tables, parts.findings].concat();
-    messages.push(Message::verdict(parts.verdict));
+    messages.push(Message::verdict(format!(
+        "{}; on {}",
+        parts.verdict, result.testbed
+    )));
     output::summarize(out, parts.has_passed, messages)
 }
 

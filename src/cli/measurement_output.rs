@@ -17,15 +17,14 @@ pub(super) struct MeasurementOutput {
 }
 
 impl MeasurementOutput {
-    /// `is_complete` is false if the network has properties that no probe can judge. `place` says
-    /// where it was measured, as in "on lab `net`".
-    pub(super) fn new(summary: &MeasurementSummary, is_complete: bool, place: &str) -> Self {
+    /// `is_complete` is false if the network has properties that no probe can judge.
+    pub(super) fn new(summary: &MeasurementSummary, is_complete: bool) -> Self {
         let columns = terminal::columns(io::stdout()).unwrap_or(usize::MAX);
         Self {
             has_passed: summary.has_passed(),
             tables: summary.tables(columns, output::is_verbose()),
             findings: summary.findings(output::is_verbose()),
-            verdict: format!("{}; {place}", summary.verdict(is_complete)),
+            verdict: summary.verdict(is_complete),
         }
     }
 
@@ -35,8 +34,7 @@ impl MeasurementOutput {
         summary.judges_delays = result.judges_delays;
         summary.is_added_delay = result.expected.has_subtracted_base();
 
-        let is_complete = result.expected.is_covered_by(&result.check);
-        let mut live = Self::new(&summary, is_complete, &format!("on {}", result.testbed));
+        let mut live = Self::new(&summary, result.expected.is_covered_by(&result.check));
         live.findings
             .extend(result.notes.iter().chain(&result.details).cloned());
         live

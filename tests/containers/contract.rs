@@ -20,7 +20,7 @@ impl Subject for Engine {
     fn start(&self, arguments: &[&str], output: File) -> Child {
         let mut command = self.longhaul(arguments);
         command
-            .env("XDG_STATE_HOME", self.folder())
+            .env("XDG_STATE_HOME", self.folder().join("state"))
             .stdout(output.try_clone().unwrap())
             .stderr(output)
             .spawn()

@@ -273,7 +273,7 @@ impl Subject for Project {
         let mut command = self.command(env!("CARGO_BIN_EXE_longhaul"));
         command
             .args(arguments)
-            .env("XDG_STATE_HOME", self.folder())
+            .env("XDG_STATE_HOME", self.folder().join("state"))
             .stdout(output.try_clone().unwrap())
             .stderr(output)
             .spawn()

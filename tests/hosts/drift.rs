@@ -1,4 +1,8 @@
-//! Hosts that differ from their desired state. The reconciler's simulation has the long sequences.
+//! Hosts that differ from their desired state. `tests/rule_stores` has the long sequences.
+
+use std::time::{Duration, SystemTime};
+
+use nix::sys::signal::Signal;
 
 use crate::fixture::in_own_namespaces;
 use crate::site::{APPLIED_MS, Layout, Site, assert_line};
@@ -121,5 +125,25 @@ fn missed_heal_is_kept_by_peers_without_rules() {
         site.run("set h1 h2 --delay 100ms --hosts h1,h2,h3", 0);
         site.run("status --hosts h1,h2,h3", 0);
         site.assert_triangle([100.0, 0.0, 0.0]);
+    });
+}
+
+#[test]
+fn gap_of_a_paused_holder_begins_with_the_last_answer() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::Flat, 2);
+        let mut holder = site.hold("h1,h2");
+        holder.signal(Signal::SIGSTOP);
+        site.wait_until_clean();
+        let undelayed = SystemTime::now();
+        // A gap that is dated when it is noticed would begin after this pause.
+        std::thread::sleep(Duration::from_secs(2));
+        holder.signal(Signal::SIGCONT);
+
+        let log = holder.wait_for_output(&site.fixture.path("apply.log"), "restored");
+        let words = log.split(|c: char| c.is_whitespace() || ",;()".contains(c));
+        let times =
+            words.filter_map(|word| humantime::parse_rfc3339(word.trim_end_matches(':')).ok());
+        assert!(times.min().unwrap() < undelayed, "{log}");
     });
 }

@@ -128,7 +128,7 @@ fn heal_names_an_unnamed_host_that_may_hold_a_cut() {
 }
 
 #[test]
-fn second_operator_gets_the_baseline() {
+fn real_latency_is_subtracted_for_every_operator() {
     in_own_namespaces(|| {
         let mut site = Site::new(Layout::Flat, 4);
         // The real latency from h1 to h2 comes from the router h3, which is in another testbed.
@@ -149,7 +149,19 @@ hosts:
         site.run("apply pair.csv --for 10m --hosts h1,h2", 0);
         site.assert_destination(0, "h2", APPLIED_MS + 150.0);
         site.is_second_operator = true;
-        site.run("measure --probes 5 --tolerance 0%,45ms --hosts h2,h1", 0);
+        let options = "--probes 5 --tolerance 0%,45ms --hosts h2,h1";
+        for command in ["measure", "verify pair.csv"] {
+            let printed = site.run(&format!("{command} {options}"), 0);
+            assert!(printed.contains("added delay only"), "{printed}");
+        }
+
+        // The real latency vanishes, and the failure names the cure.
+        site.run("clear --hosts router.yaml", 0);
+        let printed = site.run(&format!("measure {options}"), 1);
+        assert_line(&printed, &["own latency has changed", "longhaul clear"]);
+        site.run("clear --hosts h1,h2", 0);
+        site.run("apply pair.csv --for 10m --refresh --hosts h1,h2", 0);
+        site.run(&format!("measure {options}"), 0);
     });
 }
 

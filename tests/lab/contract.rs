@@ -20,7 +20,7 @@ impl Subject for Lab {
     fn start(&self, arguments: &[&str], output: File) -> Child {
         let mut command = self.0.command(arguments);
         command
-            .env("XDG_STATE_HOME", self.folder())
+            .env("XDG_STATE_HOME", self.folder().join("state"))
             .stdin(Stdio::null())
             .stdout(output.try_clone().unwrap())
             .stderr(output);

@@ -168,3 +168,23 @@ fn apply_and_clear_report_their_changes_as_json() {
     assert_eq!(json("clear --json")["changes"]["removed"], removed("delay"));
     run("lab down");
 }
+
+#[test]
+fn per_packet_outlasts_the_rate_and_its_queue() {
+    skip_without_namespaces!();
+    let user = User::all().pop().unwrap();
+    user.write("net.csv", MATRIX);
+    let path = "{from: a, to: b, jitter: 2ms, rate: 10mbit, queue: 50ms, perPacket: true}";
+    user.write(
+        "net.yaml",
+        &format!("apiVersion: longhaul/v1\nmatrix: net.csv\npaths: [{path}]\n"),
+    );
+    user.succeed(&["lab", "up", "net.yaml", "--detach"]);
+
+    user.succeed(&["set", "a", "b", "--rate", "none"]);
+
+    let status: Value = user.succeed(&["status", "--json"]).parse().unwrap();
+    user.succeed(&["lab", "down"]);
+    let does = status["nodes"]["a"]["paths"][0]["does"].as_str().unwrap();
+    assert!(does.ends_with("uniform per packet"), "{does}");
+}

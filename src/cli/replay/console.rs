@@ -68,7 +68,7 @@ pub(super) fn summarize(
         ));
     }
     for verdict in messages.iter_mut().filter(|it| it.role == Role::Verdict) {
-        verdict.text = format!("{}; on {place}", verdict.text);
+        verdict.text = format!("{}; {place}", verdict.text);
     }
 
     let printed = output::summarize(

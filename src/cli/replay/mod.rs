@@ -247,6 +247,14 @@ impl ReplayArgs {
         testbed.to_string()
     }
 
+    /// Returns the end of the verdict, which says where the replay ran.
+    fn place(&self, testbed: &ConnectedTestbed) -> String {
+        if self.lab {
+            return "in a temporary lab".to_owned();
+        }
+        format!("on {testbed}")
+    }
+
     fn temporary_lab(&self, loaded: &LoadedTimeline) -> anyhow::Result<ConnectedTestbed> {
         let names = &loaded.names();
         let mut name = format!("replay-{}-{}", self.timeline.stem(), std::process::id());
@@ -368,7 +376,7 @@ impl ReplaySession<'_> {
             };
             judged = evidence.conclude(folder, &mut messages);
         }
-        let verdict = summarize(messages, &args.describe(testbed), has_failed, judged, out)?;
+        let verdict = summarize(messages, &args.place(testbed), has_failed, judged, out)?;
         args.json
             .write(|| with_changes(formats::REPLAY, tracker.json(None), &changes))?;
         self.end(testbed, &ending, verdict, &signals, out)

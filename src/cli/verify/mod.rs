@@ -180,9 +180,9 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         started,
     };
 
-    let parts = describe(matrix, &result, &place);
+    let parts = describe(matrix, &result);
     let findings = [parts.tables, parts.findings].concat();
-    let mut closing = vec![Message::verdict(parts.verdict)];
+    let mut closing = vec![Message::verdict(format!("{}; {place}", parts.verdict))];
     if args.is_virtual {
         // The outer command, which started this kernel, moves the files and writes the JSON.
         output::summarize(out, parts.has_passed, [findings, closing].concat())?;
@@ -214,7 +214,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         .unwrap_or_else(|| exit_code(result.comparison.verdict)))
 }
 
-fn describe(matrix: &DelayMatrix, result: &VerifyResult, place: &str) -> MeasurementOutput {
+fn describe(matrix: &DelayMatrix, result: &VerifyResult) -> MeasurementOutput {
     let mut summary = MeasurementSummary::new(matrix.names(), &result.comparison, &result.check);
     summary.links = &result.links;
     summary.is_added_delay = result.subtracted;
@@ -224,7 +224,7 @@ fn describe(matrix: &DelayMatrix, result: &VerifyResult, place: &str) -> Measure
         .map(|(_, applied)| applied.clone())
         .collect();
 
-    let mut parts = MeasurementOutput::new(&summary, result.is_complete, place);
+    let mut parts = MeasurementOutput::new(&summary, result.is_complete);
     parts.findings.extend(result.caveats());
     parts
         .findings

@@ -194,6 +194,12 @@ subjects:
         settings: MATRIX=ab.csv --probes=2 --interval=50ms --output=out
         samples: [MATRIX=abc.csv, --output=other]
         keep: '^file .*(result|out|net)\.(json|csv)$|"(digest|interval|probes|seed|tolerance)": .*|(not )?subtracted|^(loss|jitter)'
+      running lab:
+        namespaces: true
+        setup: *abc-lab
+        settings: MATRIX=abc.csv --probes=2 --interval=50ms --tolerance=1s --output=out
+        only: --require-delays
+        keep: '; (in a temporary|on) lab'
       hosts: {<<: *hosts, settings: MATRIX=abc.csv --hosts=hosts.yaml}
       containers: {<<: *containers, settings: "MATRIX=abc.csv --containers=web,db"}
       cluster: {<<: *cluster, settings: MATRIX=abc.csv --kube}
@@ -304,6 +310,14 @@ subjects:
         samples: ["!--split-rtt MATRIX=abc-slow.csv", "!--split-rtt MATRIX=links.yaml --unshared", "!--split-rtt MATRIX=abc.csv --rows=receivers", "!--split-rtt --split-rtt=halves"]
         run: longhaul apply abc-slow.csv > /dev/null 2>&1; @ && longhaul status --json
         keep: '^file .*|"(does|shared)": .*|all delays are cleared after'
+        exempt: {--refresh: "acts on faults, which this lab lacks"}
+      lab with a fault:
+        namespaces: true
+        setup: *abc-lab
+        settings: MATRIX=abc-slow.csv
+        only: --refresh
+        run: export XDG_STATE_HOME=$PWD/state; longhaul set a b --loss 1% > /dev/null; @ && longhaul status --json
+        keep: '"does": .*'
       hosts: {<<: *hosts, settings: MATRIX=abc.csv --hosts=hosts.yaml}
       containers: {<<: *containers, settings: "MATRIX=abc.csv --containers=web,db"}
       compose: {<<: *compose, settings: MATRIX=abc.csv --compose=compose.yaml}

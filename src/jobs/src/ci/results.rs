@@ -174,8 +174,12 @@ impl JobResults {
             0 => "PASS: the test passed in".to_owned(),
             code => format!("FAIL: the test exited with code {code} after"),
         };
+        let place = match &self.project {
+            Some(project) => format!("on project `{project}`"),
+            None => "in a temporary lab".to_owned(),
+        };
         format!(
-            "{outcome} {:.1} s; {}",
+            "{outcome} {:.1} s; {}; {place}",
             duration.as_secs_f64(),
             self.main_finding()
         )
