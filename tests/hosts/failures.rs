@@ -57,7 +57,7 @@ fn ssh_errors_leave_hosts_unchanged() {
         let (_, error) = fixture.run_expecting(&apply, 2);
         assert!(
             error.starts_with("error: node `n2`: ")
-                && error.contains("the host has no working longhaul; copy it there with --push\n"),
+                && error.contains("the host has no working longhaul; copy it there with --push;"),
             "{error}"
         );
 

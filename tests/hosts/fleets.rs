@@ -190,7 +190,10 @@ fn doctor_finds_what_would_defeat_a_change() {
 
         let printed = site.run("doctor --hosts typo.yaml", 1);
         assert_line(&printed, &["warning: on n1 (eth0)", "egress filter"]);
-        assert_line(&printed, &["warning: `n1` does not have 10.9.0.3"]);
+        assert_line(
+            &printed,
+            &["warning: `n1` has 10.9.0.1 instead of 10.9.0.3"],
+        );
         assert_line(&printed, &["n2: ", "ingress qdisc"]);
     });
 }

@@ -277,11 +277,10 @@ fn verify_writes_results_and_cleans_up() {
             ],
             0,
         );
-        let (_, error) = fixture.run_expecting(&verify, 2);
-        assert!(
-            error.contains("\nerror: host `n1` already has delays; remove them with"),
-            "{error}"
-        );
+        // Delays that are in force are measured, and stay.
+        let (printed, _) = fixture.run_expecting(&verify, 0);
+        assert!(printed.ends_with("; on testbed `edge`\n"), "{printed}");
+        fixture.assert_round_trip(0, 1, 100.0);
         fixture.run_expecting(&["clear", "--hosts", "edge.yaml"], 0);
     });
 }

@@ -233,8 +233,8 @@ fn added_address_is_named_until_the_next_change() {
         let site = Site::new(Layout::TwoNetworks, 2);
         site.run("apply net.csv --for 10m --hosts h1,h2", 0);
         site.shell_on(1, "ip address add 10.10.1.22/24 dev eth1");
-        let (_, printed) = site.try_run("status --hosts h1,h2");
-        assert_line(&printed, &["`h2` also has 10.10.1.22"]);
+        let printed = site.run("status --hosts h1,h2", 1);
+        assert_line(&printed, &["h1", "`h2`, which has 10.10.1.22 now"]);
         site.run("set h2 h1 --delay 100ms --hosts h1,h2", 0);
         site.assert_destination(0, "10.10.1.22", 150.0);
     });

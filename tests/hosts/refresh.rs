@@ -128,12 +128,9 @@ fn printed_end_is_the_earliest() {
             "status --hosts h1,h2,h3",
         ] {
             let printed = site.run(command, 0);
-            let times = printed
-                .split("until ")
-                .skip(1)
-                .filter_map(|rest| rest.get(..20));
-            let last = times
-                .filter_map(|time| humantime::parse_rfc3339(time).ok())
+            let words = printed.split([' ', ',', '\n']);
+            let last = words
+                .filter_map(|word| humantime::parse_rfc3339(word).ok())
                 .max();
             assert!(last.unwrap() < latest, "{printed}");
         }

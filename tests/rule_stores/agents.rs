@@ -74,7 +74,8 @@ pub(crate) struct Connection<'a> {
     pub(crate) world: &'a mut Surroundings,
     pub(crate) agents: &'a mut [Agent],
     pub(crate) command: &'a Command<'a>,
-    /// The positions in the command of the hosts that do not answer, or the containers that stopped.
+    /// The positions in the command of the hosts that do not answer, or the containers that
+    /// stopped.
     pub(crate) down: BTreeSet<NodeIndex>,
     /// Set for hosts.
     pub(crate) layout: Option<HostLayout>,

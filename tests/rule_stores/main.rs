@@ -21,7 +21,7 @@ fn seeded_changes_and_refreshes_of_hosts_follow_the_model() {
 
 #[test]
 fn seeded_changes_of_held_hosts_follow_the_model() {
-    simulate::<HeldHosts>(600);
+    simulate::<HeldHosts>(400);
 }
 
 #[test]

@@ -61,7 +61,7 @@ pub(crate) struct PathState {
 
 impl PathState {
     /// Returns what pings to `to` meet in `row`.
-    pub(crate) fn of(row: &Row, to: &Node) -> Self {
+    pub(crate) fn in_row(row: &Row, to: &Node) -> Self {
         let impairment = row.pings_to(to.address(false).unwrap());
         Self {
             millis: impairment.delay.as_nanos() / 1_000_000,

@@ -185,7 +185,7 @@ impl<T: SimulatedTestbed> Simulation<T> {
         let rule = change.to_rule(all);
         let (identity, regions) = (identity(), Regions::default());
         let command = Command {
-            edit: &RuleEdit::of_rules(&identity, scope(&nodes), &rule, &regions),
+            edit: &RuleEdit::for_rules(&identity, scope(&nodes), &rule, &regions),
             named: &change.named,
             may_fail: true,
         };
@@ -225,7 +225,7 @@ impl<T: SimulatedTestbed> Simulation<T> {
         let identity = identity();
         let named = Vec::from_iter(0..NODES);
         let command = Command {
-            edit: &RuleEdit::of_base(&identity, scope(&nodes), BaseChange::Refresh(&refresh)),
+            edit: &RuleEdit::for_base(&identity, scope(&nodes), BaseChange::Refresh(&refresh)),
             named: &named,
             may_fail,
         };
@@ -263,7 +263,7 @@ impl<T: SimulatedTestbed> Simulation<T> {
             let row = self.testbed.row(&self.world, from);
             for to in (0..NODES).filter(|to| *to != from && is_known(from, *to)) {
                 assert_eq!(
-                    PathState::of(&row, &self.testbed.nodes()[to]),
+                    PathState::in_row(&row, &self.testbed.nodes()[to]),
                     expected(matrix, &self.changes, (from, to), self.world.now()),
                     "path {from} → {to}, {}",
                     self.story()

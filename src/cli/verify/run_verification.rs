@@ -196,8 +196,8 @@ fn announce_duration(args: &VerifyArgs, matrix: &DelayMatrix) {
     );
 }
 
-/// Verifies `intended` on `subject`. The trial is `None` if it was interrupted before the delays were
-/// measured.
+/// Verifies `intended` on `subject`. The trial is `None` if it was interrupted before the delays
+/// were measured.
 pub(super) fn run(
     args: &VerifyArgs,
     intended: &IntendedNetwork,

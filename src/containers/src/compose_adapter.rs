@@ -295,7 +295,7 @@ impl TestbedAdapter for ComposeAdapter {
                 absent,
                 ..self.scope(testbed.nodes())
             };
-            let edit = RuleEdit::of_rules(identity, scope, change, regions);
+            let edit = RuleEdit::for_rules(identity, scope, change, regions);
             commit(&mut AgentStore::new(testbed), &edit)
         })
     }
@@ -308,7 +308,7 @@ impl TestbedAdapter for ComposeAdapter {
         matrix: &MatrixRefresh,
     ) -> Result<RuleEditOutcome, TestbedError> {
         let scope = self.scope(testbed.nodes());
-        let edit = RuleEdit::of_base(identity, scope, BaseChange::Refresh(matrix));
+        let edit = RuleEdit::for_base(identity, scope, BaseChange::Refresh(matrix));
         let outcome = commit(&mut AgentStore::new(testbed), &edit)?;
 
         if self.is_nested {

@@ -239,7 +239,7 @@ impl TestbedAdapter for InventorySelection {
         let edit = RuleEdit {
             expects_network: self.survey()?.expects_delays
                 || !is_list && testbed.statuses()?.iter().flatten().any(has_network),
-            ..RuleEdit::of_rules(identity, scope, change, regions)
+            ..RuleEdit::for_rules(identity, scope, change, regions)
         };
         let mut outcome = commit(&mut AgentStore::new(testbed), &edit)?;
 
@@ -266,7 +266,7 @@ impl TestbedAdapter for InventorySelection {
         matrix: &MatrixRefresh,
     ) -> Result<RuleEditOutcome, TestbedError> {
         let scope = self.scope(testbed.nodes());
-        let edit = RuleEdit::of_base(identity, scope, BaseChange::Refresh(matrix));
+        let edit = RuleEdit::for_base(identity, scope, BaseChange::Refresh(matrix));
         let outcome = commit(&mut AgentStore::new(testbed), &edit)?;
 
         if let Some(stay) = matrix.stay.filter(|_| self.has_containers()) {

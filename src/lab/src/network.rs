@@ -37,7 +37,7 @@ impl NetworkState {
         let base = self.initial.to_rows(lab.nodes());
         let edit = RuleEdit {
             base: BaseChange::Replace(&base),
-            ..RuleEdit::of_rules(
+            ..RuleEdit::for_rules(
                 &identity,
                 self.scope.clone(),
                 change,

@@ -1,4 +1,5 @@
-//! Gives each host the addresses that its peers must impair, from the layout and the stored members.
+//! Gives each host the addresses that its peers must impair, from the layout and the stored
+//! members.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -18,8 +19,8 @@ use longhaul_testbed::{TestbedError, ping};
 type HostProblems = Vec<(NodeIndex, HostProblem)>;
 
 impl HostTestbed {
-    /// Builds the nodes, and completes the layout. Returns the problems of single hosts, the first of
-    /// which is also the layout's obstacle.
+    /// Builds the nodes, and completes the layout. Returns the problems of single hosts, the first
+    /// of which is also the layout's obstacle.
     pub(super) fn build_nodes(
         &mut self,
         members: &mut MemberState,

@@ -108,8 +108,8 @@ fn bits(address: IpAddr) -> u128 {
     }
 }
 
-/// Describes an address of the node `owner` that another host has, as the delays would then apply to
-/// the wrong paths.
+/// Describes an address of the node `owner` that another host has, as the delays would then apply
+/// to the wrong paths.
 fn foreign_address(
     nodes: &[Node],
     owner: NodeIndex,

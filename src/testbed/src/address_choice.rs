@@ -157,9 +157,9 @@ impl HostLayout {
             && routes.any(|route| route.gateway.is_none())
     }
 
-    /// Returns the addresses that an inventory has `listed` for a host, unless the host has given up
-    /// all of one family. Those of its `interface` then take their place. `were_own` are the listed
-    /// addresses that it is known to have had.
+    /// Returns the addresses that an inventory has `listed` for a host, unless the host has given
+    /// up all of one family. Those of its `interface` then take their place. `were_own` are the
+    /// listed addresses that it is known to have had.
     pub fn follow_listed(
         &self,
         node: NodeIndex,

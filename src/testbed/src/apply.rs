@@ -132,7 +132,8 @@ fn restore_request(status: &NodeStatus) -> Request {
     }
 }
 
-/// Returns what gives a node with this `status` its earlier `row` back, or `None` if it had nothing.
+/// Returns what gives a node with this `status` its earlier `row` back, or `None` if it had
+/// nothing.
 pub(crate) fn restorable(row: Row, status: &NodeStatus) -> Option<(Row, BackendChoice)> {
     (status.backend.is_some() || row.has_replay_rules()).then(|| (row, same_backend(status)))
 }

@@ -95,8 +95,8 @@ impl RefreshHistory {
             .then(|| Message::failure(format!("not refreshed: {}", OneLine(why))))
     }
 
-    /// Records a refresh. Returns a line for each node that is lost or back, and also for those that
-    /// are still lost if it `repeats_losses`.
+    /// Records a refresh. Returns a line for each node that is lost or back, and also for those
+    /// that are still lost if it `repeats_losses`.
     pub fn record(&mut self, outcome: &RefreshOutcome, repeats_losses: bool) -> Vec<Message> {
         let earlier = std::mem::take(self);
         let testbed = &outcome.identity;

@@ -5,8 +5,8 @@ use longhaul_measure::{DelayComparison, VerdictReason};
 use longhaul_testbed::port::ConnectedTestbed;
 use longhaul_testbed::real_delays::RealDelays;
 
-/// Returns notes on the latency `real`, which was recorded before the delays were applied. If it may
-/// be why paths have failed, one of them names the cure.
+/// Returns notes on the latency `real`, which was recorded before the delays were applied. If it
+/// may be why paths have failed, one of them names the cure.
 pub(super) fn own_latency_notes(
     testbed: &ConnectedTestbed,
     real: &RealDelays,

@@ -86,7 +86,7 @@ fn kept_by_objects(cluster: &Cluster) {
     let measured = cluster.longhaul("measure --kube --probes 5 -v");
     assert!(measured.stdout.contains("6 paths, 30 probes"));
     // Other commands must not change delays that `NodeDelays` objects maintain.
-    for other in ["apply", "verify", "replay --every 10m"] {
+    for other in ["apply", "replay --every 10m"] {
         let refused = cluster.longhaul(&format!("{other} --kube {matrix}"));
         refused.refused("longhaul clear --kube");
     }

@@ -22,6 +22,7 @@ const MIN_LEASE: Duration = Duration::from_millis(100);
 /// Its first line is a handshake, after which it has joined, waits for the keeper's exit, or is
 /// closed. Only input after joining renews its lease. The end of its input releases its lease and
 /// its locks at once, although the connection may stay open for responses.
+#[allow(clippy::struct_excessive_bools)] // The flags are independent.
 pub(super) struct Session {
     pub(super) lines: LineStream,
     peer: SocketPeer,

@@ -182,7 +182,7 @@ impl Reconciler {
         }
 
         let identity = identity(&self.project);
-        let edit = RuleEdit::of_rules(&identity, scope, &call.change, &regions);
+        let edit = RuleEdit::for_rules(&identity, scope, &call.change, &regions);
         let known = &self.rule_state.rules;
         let store = &mut AgentStore::with_copy(testbed, known.clone());
         let mut outcome = commit(store, &edit).map_err(|error| {

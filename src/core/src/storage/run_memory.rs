@@ -1,5 +1,5 @@
-//! [`RunMemory`]: the small state that a periodic command keeps from one run to the next, so that it
-//! prints only what has changed.
+//! [`RunMemory`]: the small state that a periodic command keeps from one run to the next, so that
+//! it prints only what has changed.
 //!
 //! The state decides only what is printed. A lost or damaged one counts as a first run.
 

@@ -204,12 +204,12 @@ fn check_source(
         ("lossCorrelation", location(&document.loss_correlation)),
     ];
     let has_delays = !has_impairment_file;
-    let of_rules = document
+    let for_rules = document
         .rule_fields()
         .map(|(field, at)| (field, Some(at.spot)));
     let of_delays = of_delays
         .into_iter()
-        .chain(of_rules)
+        .chain(for_rules)
         .map(|(field, location)| (field, location, has_delays, delays));
     for (field, location, belongs, to) in fields.into_iter().chain(of_delays) {
         if let Some(location) = location.filter(|_| !belongs) {

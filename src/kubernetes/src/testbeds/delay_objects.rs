@@ -1,4 +1,5 @@
-//! [`DelayObjects`]: the access to the cluster that the stores of `NodeDelays` and `PodDelays` need.
+//! [`DelayObjects`]: the access to the cluster that the stores of `NodeDelays` and `PodDelays`
+//! need.
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;

@@ -6,7 +6,6 @@ mod object_changes;
 mod selection;
 
 use std::collections::BTreeSet;
-use std::io::Write;
 use std::time::SystemTime;
 
 use self::adapter::NodeTestbedAdapter;
@@ -120,7 +119,7 @@ impl NodeSelection {
         Ok(nodes)
     }
 
-    /// Looks up the nodes to connect to, in the order of `--map`, and with their pods' networks.
+    /// Looks up the nodes to connect to, in the order of `--map`.
     fn nodes(&self, purpose: ConnectPurpose) -> Result<Vec<TestbedNode>, TestbedError> {
         let mut nodes = self.members(purpose)?;
         if let Some(NodeMap::Pairs(pairs)) = &self.map {
@@ -147,28 +146,25 @@ impl NodeSelection {
             for node in &mut nodes {
                 node.pod_networks.clear();
             }
-        } else if purpose.replaces_network() {
-            match self.kubectl.complete_networks(&mut nodes)? {
-                PodNetworks {
-                    stray: Some(stray),
-                    caveat: Some(caveat),
-                } => {
-                    return Err(mismatch(format!("{caveat}: {stray}")));
-                }
-                PodNetworks {
-                    stray: Some(stray), ..
-                } => return Err(mismatch(stray)),
-                PodNetworks {
-                    caveat: Some(caveat),
-                    ..
-                } => {
-                    // A closed standard error is not a reason to fail.
-                    let _ = writeln!(longhaul_core::terminal::errors(), "warning: {caveat}");
-                }
-                _ => {}
-            }
         }
         Ok(nodes)
+    }
+
+    /// Completes the pods' networks of `nodes`. Returns a warning if some may be missing.
+    fn complete_networks(&self, nodes: &mut [TestbedNode]) -> Result<Option<String>, TestbedError> {
+        if self.nodes_only {
+            return Ok(None);
+        }
+        match self.kubectl.complete_networks(nodes)? {
+            PodNetworks {
+                stray: Some(stray),
+                caveat: Some(caveat),
+            } => Err(mismatch(format!("{caveat}: {stray}"))),
+            PodNetworks {
+                stray: Some(stray), ..
+            } => Err(mismatch(stray)),
+            PodNetworks { caveat, .. } => Ok(caveat.map(|caveat| caveat.to_string())),
+        }
     }
 
     /// Returns the selected nodes that are not `connected`, each with `true` if that is expected.

@@ -183,7 +183,7 @@ impl PodTestbedAdapter {
                     map_cluster_ips(row, &mappings);
                 }
             }),
-            ..RuleEdit::of_rules(identity, self.scope(testbed.nodes()), &change, regions)
+            ..RuleEdit::for_rules(identity, self.scope(testbed.nodes()), &change, regions)
         };
         let mut outcome = commit(&mut AgentStore::new(testbed), &edit)?;
         outcome.notes.extend(notes);

@@ -13,10 +13,11 @@ use super::pod_selection::{PodSelection, undelayable};
 use crate::{POD_DELAYS_PLURAL, RegionPod};
 use longhaul_core::topology::NodeName;
 use longhaul_network::intended::{Regions, RuleChange, Rules};
-use longhaul_testbed::TestbedError;
+use longhaul_testbed::port::testbed_lock::HELD_BY;
 use longhaul_testbed::port::{DelayExpiry, RuleEditOutcome, UnresolvedDelays, mismatch};
 use longhaul_testbed::refresh::RefreshOutcome;
 use longhaul_testbed::transaction::{BaseChange, MatrixRefresh, RuleEdit, commit};
+use longhaul_testbed::{ErrorKind, TestbedError};
 
 /// One `PodDelays` object in the cluster.
 struct ClusterObject<'a> {
@@ -66,7 +67,7 @@ impl PodSelection {
         };
         commit(
             &mut PodDelaysStore::new(&mut api, pods, None, can_reject),
-            &RuleEdit::of_rules(&identity, scope, change, regions),
+            &RuleEdit::for_rules(&identity, scope, change, regions),
         )
     }
 
@@ -102,7 +103,7 @@ impl PodSelection {
             };
             commit(
                 &mut PodDelaysStore::new(&mut api, &pods, Some(object["spec"].clone()), true),
-                &RuleEdit::of_base(&pod_identity(), scope.clone(), BaseChange::Refresh(&matrix)),
+                &RuleEdit::for_base(&pod_identity(), scope.clone(), BaseChange::Refresh(&matrix)),
             )?
         } else {
             self.replace(&object, earlier.as_ref())?;
@@ -114,9 +115,15 @@ impl PodSelection {
             }
         };
 
+        let unserved = self.unserved_pods(&PodDelaysObject::new(object))?;
+        // The agents apply the object when that command ends.
+        if let Some((_, why)) = unserved.iter().find(|(_, why)| why.contains(HELD_BY)) {
+            return Err(TestbedError::new(ErrorKind::Held, why.clone()));
+        }
+
         let mut outcome = RefreshOutcome::new(pod_identity(), &edit, scope);
         outcome.until = Some(until);
-        outcome.miss(self.unserved_pods(&PodDelaysObject::new(object))?);
+        outcome.miss(unserved);
         Ok(outcome)
     }
 

@@ -2,7 +2,8 @@
 //!
 //! The keys of impairment files and plans, the options of `longhaul set` and the columns of traces
 //! are generated from this list. Kubernetes objects store the resulting impairments as a whole, so
-//! they need no per-field code. To add a field, add a line here and implement it in `impairment_builder.rs`.
+//! they need no per-field code. To add a field, add a line here and implement it in
+//! `impairment_builder.rs`.
 
 use std::fmt::Display;
 use std::str::FromStr;

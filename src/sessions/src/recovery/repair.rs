@@ -168,7 +168,7 @@ impl HostTestbed {
             .repairs(&observation, renews_all, |node| self.scope_of(node))
             .map_err(mismatch)?;
         for repair in &mut repairs {
-            let is_explained = matches!(&repair.drift, Some(Drift::OldAddress(peer)) if back.iter().any(|node| self.nodes[*node].name == *peer));
+            let is_explained = matches!(&repair.drift, Some(Drift::OldAddress(peer, _)) if back.iter().any(|node| self.nodes[*node].name == *peer));
             if is_explained || repair.drift.is_none() {
                 repair.drift = rerouted.remove(&repair.node).map(Drift::NewRoute);
             }

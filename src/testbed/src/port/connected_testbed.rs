@@ -46,6 +46,8 @@ const MAX_IDLE_NODES: usize = 20;
 /// A testbed that a command is connected to.
 pub struct ConnectedTestbed {
     pub identity: TestbedIdentity,
+    /// Warnings about traffic that the adapter may have missed when it looked up the nodes.
+    pub warnings: Vec<String>,
     // Declared first so that it is dropped first: its sessions must end before the adapter releases
     // a lock.
     testbed: Box<dyn Testbed>,
@@ -74,6 +76,7 @@ impl ConnectedTestbed {
     ) -> Self {
         Self {
             identity,
+            warnings: Vec::new(),
             testbed,
             connector,
             adapter,
@@ -313,7 +316,7 @@ impl ConnectedTestbed {
             let base = self
                 .fit(delays.table.clone(), &delays.place)?
                 .to_rows(self.nodes());
-            let edit = RuleEdit::of_base(&self.identity, self.scope(), BaseChange::Replace(&base));
+            let edit = RuleEdit::for_base(&self.identity, self.scope(), BaseChange::Replace(&base));
             return commit(&mut AgentStore::new(&mut *self.testbed), &edit).map(drop);
         }
         self.adapter.follow(delays)

@@ -72,8 +72,9 @@ struct NodeHealth {
 }
 
 impl DelayMonitor {
-    /// Records the status that a node was `asked_at` a time. Returns a gap if one has begun since the
-    /// previous call: the node has lost its delays, differs from them, or has become unreachable.
+    /// Records the status that a node was `asked_at` a time. Returns a gap if one has begun since
+    /// the previous call: the node has lost its delays, differs from them, or has become
+    /// unreachable.
     ///
     /// The gap is dated from the last answer, as a silent node is noticed only after a timeout.
     pub(super) fn observe(
@@ -150,7 +151,7 @@ pub fn follow_restarts(testbed: &mut dyn Testbed) -> Result<Vec<MonitorEvent>, T
             NodeEvent::Changed(change) => change,
             NodeEvent::Repaired(drift) => {
                 let cause = match drift {
-                    Drift::OldAddress(peer) => {
+                    Drift::OldAddress(peer, _) => {
                         format!("did not delay the current addresses of `{peer}`")
                     }
                     Drift::MissedChange => "had missed a change".to_owned(),

@@ -280,7 +280,7 @@ pub trait TestbedAdapter: Send {
         change: &RuleChange,
         regions: &Regions,
     ) -> Result<RuleEditOutcome, TestbedError> {
-        let edit = RuleEdit::of_rules(identity, self.scope(testbed.nodes()), change, regions);
+        let edit = RuleEdit::for_rules(identity, self.scope(testbed.nodes()), change, regions);
         commit(&mut AgentStore::new(testbed), &edit)
     }
 
@@ -294,7 +294,7 @@ pub trait TestbedAdapter: Send {
         matrix: &MatrixRefresh,
     ) -> Result<RuleEditOutcome, TestbedError> {
         let scope = self.scope(testbed.nodes());
-        let edit = RuleEdit::of_base(identity, scope, BaseChange::Refresh(matrix));
+        let edit = RuleEdit::for_base(identity, scope, BaseChange::Refresh(matrix));
         commit(&mut AgentStore::new(testbed), &edit)
     }
 

@@ -8,6 +8,7 @@ mod held_delays;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 pub use self::held_delays::{HeldDelays, Repair};
 use crate::membership::{
@@ -33,8 +34,11 @@ pub enum Drift {
     MissedRefresh(NodeName),
     #[error("other rules than its peers list; repeat the last changes, or `clear` the hosts")]
     OtherRules,
-    #[error("outdated addresses of `{0}`; `apply --refresh` or the next change updates them")]
-    OldAddress(NodeName),
+    #[error(
+        "outdated addresses of `{0}`{now}; `apply --refresh` or the next change updates them",
+        now = .1.map_or_else(String::new, |address| format!(", which has {address} now"))
+    )]
+    OldAddress(NodeName, Option<IpAddr>),
     #[error("no delays on {0}, which now leads to a peer")]
     NewRoute(String),
 }
@@ -275,7 +279,15 @@ impl Observation {
         }
 
         let moved = self.moved_peers(observed).next()?;
-        Some(Drift::OldAddress(moved.name.clone()))
+        let known = &observed.membership.as_ref()?.find(&moved.name)?.node;
+        let added = moved
+            .prefixes()
+            .into_iter()
+            .find(|prefix| !known.prefixes().contains(prefix));
+        Some(Drift::OldAddress(
+            moved.name.clone(),
+            added.map(|prefix| prefix.addr()),
+        ))
     }
 
     /// Returns the impairments that `rules` give a node now.

@@ -44,7 +44,7 @@ pub struct MatrixRefresh {
 }
 
 impl<'a> RuleEdit<'a> {
-    pub fn of_rules(
+    pub fn for_rules(
         identity: &'a TestbedIdentity,
         scope: NameScope,
         change: &'a RuleChange,
@@ -52,11 +52,11 @@ impl<'a> RuleEdit<'a> {
     ) -> Self {
         Self {
             change: Some((change, regions)),
-            ..Self::of_base(identity, scope, BaseChange::Keep)
+            ..Self::for_base(identity, scope, BaseChange::Keep)
         }
     }
 
-    pub fn of_base(identity: &'a TestbedIdentity, scope: NameScope, base: BaseChange<'a>) -> Self {
+    pub fn for_base(identity: &'a TestbedIdentity, scope: NameScope, base: BaseChange<'a>) -> Self {
         Self {
             identity,
             scope,

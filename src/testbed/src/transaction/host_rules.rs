@@ -147,7 +147,7 @@ pub(super) fn note_unhealed(
         .iter()
         .filter_map(|(host, _)| host.membership.as_ref())
         .flat_map(|known| &known.members);
-    let mut names: BTreeSet<NodeName> = known
+    let mut unhealed: BTreeSet<NodeName> = known
         .filter(|member| member.role == MemberRole::Former)
         .map(|member| member.node.name.clone())
         .collect();
@@ -157,7 +157,7 @@ pub(super) fn note_unhealed(
         !has_network(&host.status) && host.rules.partitions().next().is_none()
     };
     if hosts.iter().all(|(host, _)| has_nothing(host)) {
-        names.extend(unreachable.iter().cloned());
+        unhealed.extend(unreachable.iter().cloned());
     }
 
     let mut missed = BTreeSet::new();
@@ -175,10 +175,10 @@ pub(super) fn note_unhealed(
         }
     }
     for (_, copy) in hosts {
-        names.extend(copy.note_unhealed(&missed));
+        unhealed.extend(copy.note_unhealed(&missed));
     }
 
     let is_unnamed = |name: &NodeName| named.nodes.iter().all(|node| node.name != *name);
-    names.retain(|name| unreachable.contains(name) || is_unnamed(name));
-    names
+    unhealed.retain(|name| unreachable.contains(name) || is_unnamed(name));
+    unhealed
 }

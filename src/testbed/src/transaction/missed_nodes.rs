@@ -18,7 +18,8 @@ pub(super) fn unreachable(nodes: &[Node], absent: &AbsentNodes) -> BTreeSet<Node
         .collect()
 }
 
-/// Returns a note for each `absent` node. A container that has exited gets the rules when it starts.
+/// Returns a note for each `absent` node. A container that has exited gets the rules when it
+/// starts.
 pub(super) fn absence_notes(edit: &RuleEdit<'_>, absent: &AbsentNodes) -> Vec<String> {
     let missed = absent
         .iter()

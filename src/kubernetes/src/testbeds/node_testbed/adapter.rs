@@ -255,7 +255,7 @@ impl TestbedAdapter for NodeTestbedAdapter {
         };
         let (change, notes) = with_target_ports(change, &mappings, &self.protected);
 
-        let mut edit = RuleEdit::of_rules(identity, self.scope(testbed.nodes()), &change, regions);
+        let mut edit = RuleEdit::for_rules(identity, self.scope(testbed.nodes()), &change, regions);
         let objects = self.objects();
         let mut outcome = if objects.declared()?.is_empty() {
             commit(&mut AgentStore::new(testbed), &edit)?
@@ -283,7 +283,7 @@ impl TestbedAdapter for NodeTestbedAdapter {
         matrix: &MatrixRefresh,
     ) -> Result<RuleEditOutcome, TestbedError> {
         let scope = self.scope(testbed.nodes());
-        let edit = RuleEdit::of_base(identity, scope, BaseChange::Refresh(matrix));
+        let edit = RuleEdit::for_base(identity, scope, BaseChange::Refresh(matrix));
         let mut outcome = self.objects().commit(testbed, &edit)?;
 
         for node in self.nodes.iter().filter(|node| node.pod.is_empty()) {

@@ -1,5 +1,7 @@
 //! Connects to the selected nodes of a cluster, and declares or clears their delays.
 
+use std::io::Write;
+
 use super::super::node_delays_client::{NodeDelaysClient, row_specs};
 use super::super::target_ports::{all_port_mappings, missed_services};
 use super::super::{pod_cleanup, pod_delays_objects};
@@ -22,7 +24,15 @@ impl TestbedSelection for NodeSelection {
     }
 
     fn connect(&self, purpose: ConnectPurpose) -> Result<ConnectedTestbed, TestbedError> {
-        self.connect_nodes(self.nodes(purpose)?)
+        let mut nodes = self.nodes(purpose)?;
+        let mut warning = None;
+        if purpose.replaces_network() {
+            warning = self.complete_networks(&mut nodes)?;
+        }
+
+        let mut testbed = self.connect_nodes(nodes)?;
+        testbed.warnings.extend(warning);
+        Ok(testbed)
     }
 
     /// Takes the first nodes in name order.
@@ -37,7 +47,11 @@ impl TestbedSelection for NodeSelection {
         delays: &UnresolvedDelays,
         expiry: DelayExpiry,
     ) -> Result<Value, TestbedError> {
-        let nodes = self.nodes(ConnectPurpose::Apply)?;
+        let mut nodes = self.nodes(ConnectPurpose::Apply)?;
+        if let Some(warning) = self.complete_networks(&mut nodes)? {
+            // A closed standard error is not a reason to fail.
+            let _ = writeln!(longhaul_core::terminal::errors(), "warning: {warning}");
+        }
         let mut testbed = self.connect_nodes(nodes.clone())?;
         let client = NodeDelaysClient {
             needs_earlier_form: needs_earlier_form(testbed.testbed()),

@@ -1,7 +1,7 @@
 //! Rebuilds the rules of a host that has lost them, from the copies of its peers.
 //!
-//! Both ends of a path keep its rules. The host takes over the most complete copy, and then corrects
-//! the rules between itself and each peer by that peer's own.
+//! Both ends of a path keep its rules. The host takes over the most complete copy, and then
+//! corrects the rules between itself and each peer by that peer's own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use super::node_selection::PathSelection;
 use super::{Expiry, Rules};
 use longhaul_core::topology::NodeName;
 
-/// Identifies a refresh, so that a host which has missed a new matrix can be told from its peers.
+/// Identifies a refresh, so that `status` finds a host that has missed a new matrix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefreshStamp {
     pub time: Expiry,

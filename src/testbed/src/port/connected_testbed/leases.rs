@@ -32,7 +32,7 @@ pub fn keep_for(
     )))
 }
 
-/// Returns the time at which the first node loses the delays that it has just been told to keep for
+/// Returns the time at which the first node loses its delays, just after they were extended by
 /// `stay`. An earlier command may have given some or all hosts a later end.
 pub(super) fn earliest_end(
     testbed: &mut dyn Testbed,

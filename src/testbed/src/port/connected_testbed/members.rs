@@ -48,9 +48,9 @@ impl ConnectedTestbed {
 
     /// Returns warnings about traffic that the impairments miss, or hit unintentionally.
     pub fn layout_warnings(&self) -> Vec<String> {
-        self.testbed
-            .layout()
-            .map_or_else(Vec::new, |layout| layout.warnings.clone())
+        let layout = self.testbed.layout().into_iter();
+        let warnings = layout.flat_map(|layout| &layout.warnings);
+        warnings.chain(&self.warnings).cloned().collect()
     }
 
     /// Returns the list of members that hold delays or rules, but that this command does not name.
