@@ -153,7 +153,7 @@ impl TestbedSelectionArgs {
             let file = std::path::absolute(value).ok().filter(|path| path.exists());
             file.as_ref().unwrap_or(value).display().to_string()
         });
-        let files = Vec::from_iter(files);
+        let files: Vec<_> = files.collect();
         serde_json::json!([self.name, files, containers, project, limit, kube.key()]).to_string()
     }
 

@@ -25,7 +25,7 @@ fn plain_apply_names_the_option_for_a_dead_host() {
         let result = fs::read_to_string(site.fixture.path("result.json")).unwrap();
         let result: Value = result.parse().unwrap();
         let missed = result["not_served"].as_object().unwrap();
-        assert_eq!(Vec::from_iter(missed.keys()), ["h3"]);
+        assert_eq!(missed.keys().collect::<Vec<_>>(), ["h3"]);
         site.assert_pairs(&[(0, 1, APPLIED_MS)]);
     });
 }
@@ -147,7 +147,7 @@ fn simultaneous_operators_never_fail_each_other() {
                 site.is_second_operator ^= true;
                 let line = REFRESH.replace("h1,h2,h3", list);
                 let log = site.fixture.path(&format!("{round}-{list}.log"));
-                let arguments = Vec::from_iter(line.split(' '));
+                let arguments: Vec<_> = line.split(' ').collect();
                 (site.spawn(&arguments, File::create(&log).unwrap()), log)
             });
 

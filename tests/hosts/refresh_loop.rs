@@ -240,7 +240,9 @@ impl Loop {
     }
 
     fn change_faults(&mut self) {
-        let healthy = Vec::from_iter(pairs().filter(|(a, b)| self.is_up(*a) && self.is_up(*b)));
+        let healthy: Vec<_> = pairs()
+            .filter(|(a, b)| self.is_up(*a) && self.is_up(*b))
+            .collect();
         let pair = healthy[self.below(healthy.len())];
         let [first, second] = [pair.0, pair.1].map(name);
         let is_complete = healthy.len() == pairs().count();
@@ -300,7 +302,9 @@ impl Loop {
         let printed = self.site.run(CRON_LINE, is_any_lost.into());
         // An address that has left the inventory behind is worth a warning.
         let news = printed.lines().filter(|line| !line.contains("inventory"));
-        let news = Vec::from_iter(news.map(|line| line.split(" of ").next().unwrap()));
+        let news: Vec<_> = news
+            .map(|line| line.split(" of ").next().unwrap())
+            .collect();
         assert_eq!(news, expected);
         self.judge_paths();
     }
@@ -334,7 +338,10 @@ impl Loop {
         longhaul_harness::wait_until("the sessions end", || fixture.sessions(0).is_empty());
         let processes = fixture.processes(0);
         let folders = [fixture.path("first"), fixture.path("h0"), "/run".into()];
-        let sizes = Vec::from_iter(folders.iter().flat_map(|folder| file_sizes(folder)));
+        let sizes: Vec<_> = folders
+            .iter()
+            .flat_map(|folder| file_sizes(folder))
+            .collect();
         let descriptors = |pid| fs::read_dir(format!("/proc/{pid}/fd")).unwrap().count();
         Footprint {
             processes: processes.len(),

@@ -153,7 +153,7 @@ impl SimulatedTestbed for NodeObjects {
     }
 
     fn latest_change(&self) -> u64 {
-        let rows = Vec::from_iter((0..NODES).map(|node| self.stored_row(node)));
+        let rows: Vec<_> = (0..NODES).map(|node| self.stored_row(node)).collect();
         Rules::newest(&rows).unwrap().version()
     }
 

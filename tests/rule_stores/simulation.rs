@@ -177,7 +177,7 @@ impl<T: SimulatedTestbed> Simulation<T> {
         }
         let mut change = Change::draw(&mut self.world, named);
         if change.is_heal() && !self.has_partial_heals() {
-            change.named = Vec::from_iter(0..NODES);
+            change.named = (0..NODES).collect();
         }
 
         let all = self.testbed.nodes();
@@ -223,7 +223,7 @@ impl<T: SimulatedTestbed> Simulation<T> {
             stay: Some(Duration::from_secs(3_600)),
         };
         let identity = identity();
-        let named = Vec::from_iter(0..NODES);
+        let named: Vec<_> = (0..NODES).collect();
         let command = Command {
             edit: &RuleEdit::for_base(&identity, scope(&nodes), BaseChange::Refresh(&refresh)),
             named: &named,

@@ -60,6 +60,7 @@ namespaces and delays are removed afterwards, even if the command is killed.
 Nodes that already have delays are measured against the file, and not changed;
 `longhaul lab verify` does that on the running lab.
 Without --interval, probes are sent more slowly if the machine cannot keep up.")]
+#[allow(clippy::struct_excessive_bools)] // Each is an option.
 pub(super) struct VerifyArgs {
     #[command(flatten)]
     pub(super) matrix: MatrixInputArgs,

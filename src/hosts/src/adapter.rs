@@ -245,7 +245,7 @@ impl TestbedAdapter for InventorySelection {
 
         if let Some(layout) = testbed.layout().filter(|_| change.cuts()) {
             let paths = outcome.paths.iter().map(|path| (path.from, path.to));
-            let open_ways = layout.open_ways(&Vec::from_iter(paths));
+            let open_ways = layout.open_ways(&paths.collect::<Vec<_>>());
             outcome.notes.extend(open_ways);
         }
         let left = outcome

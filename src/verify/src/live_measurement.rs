@@ -181,10 +181,7 @@ pub fn measure_in_force(
         ));
     }
     let mut raw = measurement.measured;
-    // The agent of a container outlives its network, and would report the probes as lost.
-    let exited = (0..applied.len()).filter(|node| testbed.testbed().has_exited(*node));
-    raw.missing
-        .extend(exited.map(|node| (node, "the container has exited".to_owned())));
+    raw.missing.extend(exited_nodes(testbed.testbed()));
     Ok(LiveMeasurement {
         testbed: testbed.identity.clone(),
         raw,
@@ -200,6 +197,13 @@ pub fn measure_in_force(
         notes,
         details,
     })
+}
+
+/// Returns the containers that have exited. Their agents would report the probes as lost.
+fn exited_nodes(testbed: &dyn Testbed) -> impl Iterator<Item = (usize, String)> {
+    (0..testbed.nodes().len())
+        .filter(|node| testbed.has_exited(*node))
+        .map(|node| (node, "the container has exited".to_owned()))
 }
 
 /// Returns the time to wait for replies over a real network, within a round of this `period`.

@@ -26,7 +26,11 @@ fn assert_round_trip(cluster: &Cluster, from: &str, to: &str, expected_ms: f64) 
 #[track_caller]
 fn assert_news(cluster: &Cluster, command: &str, code: i32, news: &[&str]) {
     let finished = cluster.longhaul(command);
-    let lines = Vec::from_iter(finished.stdout.lines().chain(finished.stderr.lines()));
+    let lines: Vec<_> = finished
+        .stdout
+        .lines()
+        .chain(finished.stderr.lines())
+        .collect();
     let is_as_expected = lines.len() == news.len()
         && (lines.iter().zip(news)).all(|(line, start)| line.starts_with(start));
     assert!(

@@ -38,16 +38,15 @@ impl TestbedSelection for ComposeSelector {
         if purpose == ConnectPurpose::Apply {
             project_nodes.check()?;
         }
-        if purpose.replaces_network() {
-            if let [only] = project_nodes.nodes().as_slice()
-                && !project_nodes.nodes.is_empty()
-            {
-                let message = format!(
-                    "only service `{}` is running; delays need at least two services",
-                    only.name
-                );
-                return Err(TestbedError::new(ErrorKind::NoNodes, message));
-            }
+        if purpose.replaces_network()
+            && let [only] = project_nodes.nodes().as_slice()
+            && !project_nodes.nodes.is_empty()
+        {
+            let message = format!(
+                "only service `{}` is running; delays need at least two services",
+                only.name
+            );
+            return Err(TestbedError::new(ErrorKind::NoNodes, message));
         }
         if project_nodes.nodes.is_empty() {
             return Err(self.no_nodes());

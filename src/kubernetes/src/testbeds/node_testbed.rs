@@ -163,7 +163,7 @@ impl NodeSelection {
             PodNetworks {
                 stray: Some(stray), ..
             } => Err(mismatch(stray)),
-            PodNetworks { caveat, .. } => Ok(caveat.map(|caveat| caveat.to_string())),
+            PodNetworks { caveat, .. } => Ok(caveat),
         }
     }
 
