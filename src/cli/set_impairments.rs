@@ -279,7 +279,7 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
 /// Says when a change takes effect whose nodes are all away.
 fn pending_note(testbed: &mut ConnectedTestbed) -> &'static str {
     if (0..testbed.nodes().len()).any(|node| testbed.testbed().may_return(node)) {
-        "an unreachable host gets this change from a running `apply`, or with the next change"
+        "an unreachable host gets this change from a running `apply`, a refresh, or the next change"
     } else {
         "no matching path exists yet; the change takes effect when its nodes start"
     }

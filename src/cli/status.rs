@@ -172,7 +172,8 @@ fn print(
             .filter(|fault| fault.is_active)
             .map(|fault| format!("so far, {fault}")),
     );
-    lines.extend(rules.confinement_notes(&testbed.scope()));
+    let confined = rules.confinement_notes(&testbed.scope()).into_iter();
+    lines.extend(confined.map(|note| format!("note: {note}")));
     lines.extend(members.lines(nodes.len()).chain(overdue));
     lines.extend(survey.kept);
     lines.extend(

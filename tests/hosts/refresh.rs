@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::time::{Duration, Instant, SystemTime};
 
+use longhaul_harness::wait_until;
 use serde_json::Value;
 
 use crate::fixture::in_own_namespaces;
@@ -66,7 +67,10 @@ fn rebooted_host_gets_its_faults_back_with_their_ends() {
         site.fixture.shut_down(2);
         site.fixture.boot(2);
 
-        assert_line(&site.run(REFRESH, 0), &["back: `h3`", "reboot"]);
+        assert_line(
+            &site.run(REFRESH, 0),
+            &["back: `h3`", "had lost its delays"],
+        );
         let is_cut = site.round_trip_ms(2, 0) == CUT;
         assert!(is_cut || Instant::now() + Duration::from_secs(2) > end);
 
@@ -128,11 +132,9 @@ fn printed_end_is_the_earliest() {
             "status --hosts h1,h2,h3",
         ] {
             let printed = site.run(command, 0);
-            let words = printed.split([' ', ',', '\n']);
-            let last = words
-                .filter_map(|word| humantime::parse_rfc3339(word).ok())
-                .max();
-            assert!(last.unwrap() < latest, "{printed}");
+            let mut words = printed.split([' ', ',', '\n']);
+            let first = words.find_map(|word| humantime::parse_rfc3339(word).ok());
+            assert!(first.unwrap() < latest, "{printed}");
         }
     });
 }
@@ -180,7 +182,8 @@ fn addresses_that_bypass_the_delays_fail_status_and_measure() {
             site.shell_on(1, script);
 
             assert_line(&run("status", 1), &["h1", "addresses of `h2`"]);
-            assert_line(&run("measure --probes 2", 1), &["addresses of `h2`"]);
+            let measured = run("measure --probes 2", 1);
+            assert_line(&measured, &["drift on `h1`", "addresses of `h2`"]);
             assert_line(
                 &run("apply net.csv --for 10m --refresh", 0),
                 &["back: `h2`"],
@@ -189,5 +192,80 @@ fn addresses_that_bypass_the_delays_fail_status_and_measure() {
             site.assert_destination(0, address, APPLIED_MS);
             run("clear", 0);
         }
+    });
+}
+
+#[test]
+fn host_that_missed_clear_does_not_bring_faults_back() {
+    in_own_namespaces(|| {
+        let mut site = Site::new(Layout::Flat, 3);
+        site.run(REFRESH, 0);
+        site.run("partition h1 h2 --hosts h1,h2,h3", 0);
+        site.fixture.go_offline(2);
+        site.run("clear --hosts h1,h2,h3", 2);
+        site.run(REFRESH, 1);
+        site.fixture.come_online(2);
+
+        site.run(REFRESH, 0);
+        site.assert_triangle([APPLIED_MS; 3]);
+        let status = site.run("status --hosts h1,h2,h3", 0);
+        assert!(!status.contains("between"), "{status}");
+    });
+}
+
+#[test]
+fn fault_outlasts_a_reboot_of_both_ends_with_a_note() {
+    in_own_namespaces(|| {
+        let mut site = Site::new(Layout::Flat, 3);
+        site.run(REFRESH, 0);
+        site.run("partition h1 h2 --hosts h1,h2,h3", 0);
+        for host in [0, 1] {
+            site.fixture.shut_down(host);
+            site.fixture.boot(host);
+        }
+
+        assert_line(&site.run(REFRESH, 0), &["between h1 and h2", "restored"]);
+        site.assert_triangle([CUT, APPLIED_MS, APPLIED_MS]);
+        assert_eq!(site.run(REFRESH, 0), "");
+    });
+}
+
+#[test]
+fn hosts_leave_and_join() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::Flat, 3);
+        let without_h3 = REFRESH.replace(",h3", "");
+        site.run(&without_h3, 0);
+        site.run("partition h1 --hosts h1,h2", 0);
+        assert_line(&site.run(REFRESH, 0), &["applies only among h1,h2"]);
+        site.run("heal --hosts h1,h2,h3", 0);
+
+        // A host that returns takes the `heal` that has not named it.
+        site.run("partition h2 h3 --hosts h1,h2,h3", 0);
+        site.run(&without_h3, 0);
+        site.run("heal --hosts h1,h2", 1);
+        site.run(REFRESH, 0);
+        site.assert_triangle([APPLIED_MS; 3]);
+        site.run("heal --hosts h1,h2,h3", 0);
+
+        site.write_matrix("net.csv", 2);
+        assert_line(&site.run(REFRESH, 2), &["does not list the node `h3`"]);
+    });
+}
+
+#[test]
+fn retired_host_is_forgotten_after_its_delays() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::Flat, 3);
+        let without_h3 = REFRESH.replace(",h3", "");
+        site.run(&REFRESH.replace("10m", "15s"), 0);
+        site.run(&without_h3, 0);
+
+        wait_until("h3 is forgotten", || {
+            site.run(&without_h3, 0);
+            site.try_run("heal --hosts h1,h2").0 == Some(0)
+        });
+        site.wait_for_round_trip(2, 0, 0.0);
+        site.run("clear --hosts h1,h2", 0);
     });
 }

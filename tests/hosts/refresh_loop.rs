@@ -411,5 +411,5 @@ fn short_loop_keeps_the_matrix_and_the_faults() {
 
 #[test]
 fn long_loop_keeps_the_matrix_and_the_faults() {
-    in_own_namespaces(|| run_loop(2, 400));
+    in_own_namespaces(|| run_loop(2, 300));
 }

@@ -117,3 +117,18 @@ fn sequences_of_changes_agree_with_the_model() {
         .succeed(&["lab", "up", "net.csv", "--name", "net", "--detach"]);
     sequences::check(&mut lab, Hold::Detached, &[Step::Timeline], 2);
 }
+
+#[test]
+fn lab_verify_fails_for_a_named_lab_that_does_not_run() {
+    skip_without_namespaces!();
+    let user = User::all().pop().unwrap();
+    user.write("net.csv", ",a,b\na,0,1\nb,1,0\n");
+    let verify = ["lab", "verify", "net.csv", "--probes=2", "--tolerance=1s"];
+
+    let named = user.run(&[&verify[..], &["--name=net"]].concat());
+    let unnamed = user.run(&verify);
+
+    assert_eq!(named.status.code(), Some(2), "{named:?}");
+    let warning = String::from_utf8_lossy(&unnamed.stderr);
+    assert!(unnamed.status.success() && warning.contains("no lab is running"));
+}

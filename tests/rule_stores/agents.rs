@@ -42,6 +42,7 @@ impl Agent {
             target: None,
             baseline: None,
             listed: None,
+            kept_until: None,
         });
         let membership = Membership {
             own,

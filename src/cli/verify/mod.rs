@@ -219,6 +219,7 @@ fn describe(matrix: &DelayMatrix, result: &VerifyResult) -> MeasurementOutput {
     let mut summary = MeasurementSummary::new(matrix.names(), &result.comparison, &result.check);
     summary.links = &result.links;
     summary.is_added_delay = result.subtracted;
+    summary.is_cause_known = result.has_other_settings;
     let outcomes: Vec<_> = result
         .outcome
         .iter()

@@ -60,6 +60,8 @@ pub(super) struct VerifyResult {
     pub(super) unverified: Vec<UnverifiedProperty>,
     /// Baseline delays, measured without impairments; `None` if the nodes had delays already.
     pub(super) base: Option<DelayComparison>,
+    /// True if the nodes had other settings than the file.
+    pub(super) has_other_settings: bool,
     /// Emulation errors that the backends reported.
     faults: EmulationFaults,
     /// The raw samples, and statistics on how reliably they were taken.
@@ -104,6 +106,7 @@ impl VerifyResult {
             check: outcome.check,
             links: outcome.links,
             base: verified.base,
+            has_other_settings: verified.has_other_settings,
             faults: outcome.measurement.faults,
             measurement: outcome.measurement.measured,
             noise,

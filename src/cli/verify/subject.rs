@@ -2,6 +2,8 @@
 
 use super::VerifyArgs;
 use crate::cli::unused_inputs;
+use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_netns::find_running;
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_testbed::ErrorKind;
@@ -46,10 +48,13 @@ impl Subject {
         if args.is_virtual || !(args.running_lab || args.require_delays) {
             return Ok(Self::TemporaryLab);
         }
+        let needs_lab = args.require_delays || args.name.is_some();
         match find_running(args.name.as_deref()) {
             Ok(lab) => Ok(Self::in_force(args, lab.into())),
-            Err(error) if error.kind() == ErrorKind::NoSuchLab && !args.require_delays => {
-                tracing::debug!("starting a temporary lab: {error}");
+            Err(error) if error.kind() == ErrorKind::NoSuchLab && !needs_lab => {
+                output::eprint([Message::warning(
+                    "no lab is running, so this verifies the file in a temporary one",
+                )]);
                 Ok(Self::TemporaryLab)
             }
             Err(error) => Err(error.into()),

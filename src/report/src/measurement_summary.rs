@@ -40,6 +40,8 @@ pub struct MeasurementSummary<'a> {
     pub judges_delays: bool,
     /// True if the paths' own latency has been subtracted from the measured one.
     pub is_added_delay: bool,
+    /// True if the caller explains why paths fail, so that no next step is suggested.
+    pub is_cause_known: bool,
 }
 
 impl<'a> MeasurementSummary<'a> {
@@ -55,6 +57,7 @@ impl<'a> MeasurementSummary<'a> {
             links: &[],
             judges_delays: true,
             is_added_delay: false,
+            is_cause_known: false,
         }
     }
 
@@ -183,7 +186,7 @@ impl<'a> MeasurementSummary<'a> {
         }
 
         messages.extend(beyond_messages(check));
-        messages.extend(next_step(comparison));
+        messages.extend(next_step(comparison).filter(|_| !self.is_cause_known));
         if self.has_passed() && self.judges_delays {
             messages.extend(self.outlier_note());
             messages.extend(undersampled_text(comparison, &check.not_judged()).map(Message::note));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::time::SystemTime;
 
 use serde_json::json;
 
@@ -10,7 +11,7 @@ use crate::inventory::Host;
 use longhaul_agent::host_protocol::{HostSettings, PROTOCOL, ROUTED_INTERFACES};
 use longhaul_agent::protocol::{NodeStatus, Request};
 use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_network::intended::{LookupNode, NameScope, Rules};
+use longhaul_network::intended::{Expiry, LookupNode, NameScope, Rules};
 use longhaul_shaping::{Row, RowPath};
 use longhaul_testbed::layout::HostLayout;
 use longhaul_testbed::membership::{ListedHost, Member, MemberRole, Membership};
@@ -34,6 +35,8 @@ pub struct MemberState {
     pub(super) layout: HostLayout,
     pub(super) new_baselines: PathBaselines,
     pub(super) clock_leads_ms: Vec<i64>,
+    /// The last end among the delays and rules that the hosts have reported.
+    last_end: Option<Expiry>,
     rollbacks: BTreeMap<NodeIndex, Rollback>,
 }
 
@@ -59,6 +62,7 @@ impl MemberState {
             layout: HostLayout::default(),
             new_baselines: PathBaselines::new(),
             clock_leads_ms: vec![0; hosts],
+            last_end: None,
             rollbacks: BTreeMap::new(),
         }
     }
@@ -223,6 +227,14 @@ impl HostTestbed {
             member.end_ms = member.end_ms.map(|end| end.saturating_add_signed(-step_ms));
         }
 
+        let rules_end = Rules::stored_in(&status.row)
+            .ok()
+            .and_then(|it| it.last_expiry());
+        members.last_end = members
+            .last_end
+            .max(member.end_ms.map(Expiry))
+            .max(rules_end);
+
         let hosts = &self.starter.inventory.hosts;
         // A holder follows its hosts to new addresses.
         let are_labels = self.starter.inventory.is_name_list() && self.recovery.held.is_empty();
@@ -338,6 +350,7 @@ impl HostTestbed {
                     target: host.ssh.to_string(),
                     own_addresses: members.own_listed_addresses(peer, host),
                 }),
+                kept_until: None,
                 baseline: members
                     .new_baselines
                     .get(&(node, peer))
@@ -348,15 +361,20 @@ impl HostTestbed {
         let unnamed = stored
             .into_iter()
             .flat_map(|stored| stored.unnamed(&self.nodes))
+            .filter(|member| {
+                member
+                    .kept_until
+                    .is_none_or(|end| SystemTime::now() < end.time())
+            })
             .map(|member| {
                 let is_left_out =
                     is_network && !member.node.addresses().any(|address| impairs(row, address));
+                if !is_left_out {
+                    return member.clone();
+                }
                 Member {
-                    role: if is_left_out {
-                        MemberRole::Former
-                    } else {
-                        member.role
-                    },
+                    role: MemberRole::Former,
+                    kept_until: member.kept_until.or(members.last_end),
                     ..member.clone()
                 }
             });

@@ -20,7 +20,7 @@ pub enum TcError {
         alias: Option<String>,
     },
     #[error(
-        "`{device}` is already in use for interface `{other}`; only one interface per network namespace can be impaired at a time"
+        "`{device}` is already in use for interface `{other}`; only one interface per network namespace can be impaired at a time, so run `longhaul clear` first"
     )]
     Busy { device: String, other: String },
     #[error("{place} has {found}, which longhaul did not create; remove it first")]

@@ -11,7 +11,7 @@ use longhaul_agent::protocol::ReplayPhase;
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_measure::ProbeSample;
-use longhaul_network::intended::{LookupNode, NameScope, Rules};
+use longhaul_network::intended::{Expiry, LookupNode, NameScope, Rules};
 use longhaul_shaping::Row;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +34,9 @@ pub struct Member {
     /// The inventory's entry for an ssh host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listed: Option<ListedHost>,
+    /// The time by which a former member has lost its delays and rules by itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept_until: Option<Expiry>,
     /// Probes to this member without delays; empty if the path has no latency of its own.
     pub baseline: Option<Vec<ProbeSample>>,
 }

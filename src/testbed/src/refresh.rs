@@ -115,12 +115,11 @@ impl RefreshHistory {
                     .then(|| Message::failure(line("lost", &format!(": {}", OneLine(why))))),
                 _ if was_lost => Some(news_line(line("back", " has its delays"))),
                 RefreshedNode::Restored if was_served => {
-                    Some(news_line(line("back", " had no delays, as after a reboot")))
+                    Some(news_line(line("back", " had lost its delays")))
                 }
-                RefreshedNode::Readdressed => Some(news_line(line(
-                    "back",
-                    " had an address that was not delayed",
-                ))),
+                RefreshedNode::Readdressed => {
+                    Some(news_line(line("back", " has other addresses now")))
+                }
                 RefreshedNode::Restored | RefreshedNode::Kept => None,
             });
 
@@ -183,11 +182,11 @@ mod tests {
             (vec![Kept, Kept, Restored], ""),
             (
                 vec![Restored, Kept],
-                "back: `n1` of testbed `edge` had no delays, as after a reboot",
+                "back: `n1` of testbed `edge` had lost its delays",
             ),
             (
                 vec![Kept, Readdressed],
-                "back: `n2` of testbed `edge` had an address that was not delayed",
+                "back: `n2` of testbed `edge` has other addresses now",
             ),
             (
                 vec![Kept, down("refused")],

@@ -19,7 +19,8 @@ use longhaul_measure::{
     DelayComparison, ImpairmentCheck, PathResult, Tolerance, Verdict, VerdictReason,
 };
 use longhaul_shaping::{Impairment, NetworkImpairments, PathImpairments, ProtocolPorts, Row};
-use longhaul_testbed::port::{ConnectedTestbed, TestbedIdentity};
+use longhaul_testbed::membership::has_network;
+use longhaul_testbed::port::{AdapterStatus, ConnectedTestbed, TestbedIdentity};
 use longhaul_testbed::real_delays::RealDelays;
 use longhaul_testbed::{
     ErrorKind, MeasureOptions, MeasurementData, NodeRole, OperationError, Testbed, TestbedError,
@@ -104,8 +105,7 @@ pub fn measure_in_force(
     }
     let mut before = TestbedStatus::query(testbed.testbed())?;
     let status = testbed.survey()?;
-    let differences = testbed.differences(&status, before.answers());
-    before.silent.extend(differences);
+    let drift = take_drift(testbed, &status, &mut before);
     let applied = applied_matrix(testbed.nodes(), &before.statuses)?;
     let mut options = (settings.options)(&applied);
     options.grace = options
@@ -150,9 +150,10 @@ pub fn measure_in_force(
         notes.extend(has_changed.then(|| Message::note(CHANGED_MEANWHILE)));
         notes.extend(labelled(pacing.crowding_note(options)));
     }
-    for (node, why) in &status.absent {
+    let absent = status.absent.iter();
+    for failure in drift.chain(absent.map(|(node, why)| format!("missing: `{node}`: {why}"))) {
         comparison.verdict = Verdict::Fail;
-        notes.push(format!("missing: `{node}`: {why}").into());
+        notes.push(Message::failure(failure));
     }
     let mut details = Vec::from_iter(drops_note(&measurement.known.statuses).map(Message::context));
     let other_networks = super::other_networks::check(
@@ -197,6 +198,24 @@ pub fn measure_in_force(
         notes,
         details,
     })
+}
+
+/// Marks the nodes that lack their delays as silent, and describes the drift of the others, whose
+/// paths can still be measured.
+fn take_drift(
+    testbed: &ConnectedTestbed,
+    survey: &AdapterStatus,
+    status: &mut TestbedStatus,
+) -> impl Iterator<Item = String> + use<> {
+    let mut lines = Vec::new();
+    for (node, why) in testbed.differences(survey, status.answers()) {
+        if has_network(&status.statuses[node]) {
+            lines.push(format!("drift on `{}`: {why}", testbed.nodes()[node].name));
+        } else {
+            status.silent.insert(node, why);
+        }
+    }
+    lines.into_iter()
 }
 
 /// Returns the containers that have exited. Their agents would report the probes as lost.

@@ -47,6 +47,7 @@ pub fn verify_in_force(
     let mut outcome = verify_applied(testbed.testbed(), &verification, options, settings.progress)?;
 
     let mut notes = check_surroundings(testbed, intended, settings, &mut outcome)?;
+    let has_other_settings = !failures.is_empty();
     if failures.is_empty() {
         notes.extend(own_latency_notes(testbed, &real, &outcome.comparison));
     } else {
@@ -57,6 +58,7 @@ pub fn verify_in_force(
         apply_outcomes: backends(&status),
         abilities,
         base: None,
+        has_other_settings,
         outcome,
         notes,
     })

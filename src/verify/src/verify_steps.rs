@@ -48,6 +48,8 @@ pub struct VerifyOutcome {
     /// The results for the paths before any delay was applied; `None` if the nodes had delays.
     pub base: Option<DelayComparison>,
     pub outcome: MeasurementOutcome,
+    /// True if the nodes had other settings than the file, which explains paths that fail.
+    pub has_other_settings: bool,
     /// Remarks on the baseline, and on nodes that were not measured.
     pub notes: Vec<Message>,
 }
@@ -98,6 +100,7 @@ pub fn verify<E: From<TestbedError>>(
             settings.tolerance,
         )),
         abilities: bare.abilities,
+        has_other_settings: false,
         apply_outcomes,
         outcome,
         notes,

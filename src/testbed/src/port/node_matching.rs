@@ -79,9 +79,9 @@ pub(super) fn without_spare_nodes(
 ) -> Result<IntendedNetwork, TestbedError> {
     let entries = intended.matrix().names();
     let find = |name| entries.iter().position(|entry| entry == name);
-    if entries.len() <= names.len()
-        || is_positional(entries) && !names.iter().all(|name| find(name).is_some())
-    {
+    let found = names.iter().filter_map(find).count();
+    let is_by_name = found == names.len() || found > 0 && !is_positional(entries);
+    if entries.len() == names.len() || !is_by_name {
         return Ok(intended);
     }
 

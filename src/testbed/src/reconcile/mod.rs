@@ -22,7 +22,7 @@ use longhaul_shaping::{PacketSelector, Row, RowPath};
 /// The way in which a node differs from its desired state. The text follows "the node has".
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Drift {
-    #[error("no delays, although the testbed has some; apply them again, or repeat `clear`")]
+    #[error("no delays, although the testbed has some; run `apply --refresh`, or repeat `clear`")]
     NoDelays,
     #[error(
         "an earlier network, which `{0}` has left; apply the delays to all, or clear this host"
@@ -153,6 +153,15 @@ impl Observation {
     fn peers(&self, observed: &ObservedNode) -> impl Iterator<Item = &ObservedNode> {
         let nodes = self.nodes.iter();
         nodes.filter(|peer| observed.knows(self.name(peer)))
+    }
+
+    /// Returns `true` if a peer has had a network without this node, which still counts on it.
+    pub(crate) fn was_left_out(&self, observed: &ObservedNode) -> bool {
+        let name = self.name(observed);
+        self.peers(observed).any(|peer| {
+            let member = peer.membership.as_ref().and_then(|known| known.find(name));
+            member.is_some_and(|member| member.role == MemberRole::Former)
+        })
     }
 
     /// Returns the peers that have other addresses than those which a node delays.

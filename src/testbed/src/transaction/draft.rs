@@ -361,8 +361,11 @@ impl<'a> Draft<'a> {
         } else if rows_without_rules::are_in_use(&self.before) {
             notes.push("the changes that a longhaul before 0.4.0 made with `set` are gone".into());
         }
-        if self.rules.shared().is_none() {
+        if let RuleCopies::PerHost(copies) = &self.rules {
             notes.extend(missed_nodes::unnamed_note(edit, &statuses));
+            if edit.refresh().is_some() {
+                notes.extend(host_rules::refresh_notes(&self.observation, copies));
+            }
         }
 
         let unknown = self.recorded.unknown.iter();

@@ -91,11 +91,15 @@ pub(super) fn record(
 }
 
 /// Gives the hosts that have lost their rules, by a reboot or with their network, those that their
-/// peers keep for them.
+/// peers keep for them. So it does for a host that was left out, as no change has named it since.
 pub(super) fn restore(stored: &StoredNetwork, observation: &Observation, copies: &mut [Rules]) {
     let any_has_network = stored.agents().any(|(_, status)| has_network(status));
     let is_intact = |host: &ObservedNode| {
-        has_network(&host.status) || !any_has_network && host.status.backend.is_some()
+        if any_has_network {
+            has_network(&host.status) && !observation.was_left_out(host)
+        } else {
+            host.status.backend.is_some()
+        }
     };
     let hosts = observation.nodes.iter().zip(copies);
     let (intact, lost): (Vec<_>, Vec<_>) = hosts
@@ -113,8 +117,29 @@ pub(super) fn restore(stored: &StoredNetwork, observation: &Observation, copies:
         .map(|node| nodes[*node].name.clone())
         .collect();
     for (host, copy) in lost {
-        copy.restore(observation.name(host), &peers, &absent);
+        copy.restore(observation.name(host), &peers, &absent, stored.now);
     }
+}
+
+/// Describes the faults that a refresh brings back between hosts which had all lost them, and those
+/// that leave out new hosts.
+pub(super) fn refresh_notes(observation: &Observation, copies: &[Rules]) -> BTreeSet<String> {
+    let before = observation.nodes.iter().map(|host| host.rules.clone());
+    let before = Rules::from_copies(before.collect()).labels();
+    let after = Rules::from_copies(copies.to_vec());
+
+    let mut notes = after.confinement_notes(&observation.scope);
+    if observation
+        .nodes
+        .iter()
+        .any(|host| !has_network(&host.status))
+    {
+        let restored = after.labels().into_iter().filter(|it| !before.contains(it));
+        notes.extend(
+            restored.map(|rule| format!("the {rule} is restored from another host's copy")),
+        );
+    }
+    notes
 }
 
 /// Records that the hosts get the rows `base` at the time `now`. Their addresses do not count.
@@ -147,6 +172,11 @@ pub(super) fn note_unhealed(
         .iter()
         .filter_map(|(host, _)| host.membership.as_ref())
         .flat_map(|known| &known.members);
+    let unnamed: BTreeSet<NodeName> = known
+        .clone()
+        .map(|member| member.node.name.clone())
+        .filter(|name| named.nodes.iter().all(|node| node.name != *name))
+        .collect();
     let mut unhealed: BTreeSet<NodeName> = known
         .filter(|member| member.role == MemberRole::Former)
         .map(|member| member.node.name.clone())
@@ -178,7 +208,6 @@ pub(super) fn note_unhealed(
         unhealed.extend(copy.note_unhealed(&missed));
     }
 
-    let is_unnamed = |name: &NodeName| named.nodes.iter().all(|node| node.name != *name);
-    unhealed.retain(|name| unreachable.contains(name) || is_unnamed(name));
+    unhealed.retain(|name| unreachable.contains(name) || unnamed.contains(name));
     unhealed
 }

@@ -60,25 +60,34 @@ impl Rules {
 
     /// Returns a note for each rule whose sides match more hosts of `scope` than it affects.
     pub fn confinement_notes(&self, scope: &NameScope) -> BTreeSet<String> {
-        let settings = self
-            .settings
-            .iter()
-            .map(|setting| (format!("rule {}", setting.paths), &setting.paths));
-        let cuts = self.cuts.iter().map(|cut| (cut.label(), &cut.paths));
-        settings
-            .chain(cuts)
+        self.labelled()
             .filter_map(|(rule, paths)| {
                 let among = paths
                     .among
                     .as_ref()
                     .filter(|among| !paths.ends(&scope.members).is_subset(among))?;
                 let names: Vec<&str> = among.iter().map(NodeName::as_str).collect();
-                Some(format!(
-                    "note: the {rule} applies only among {}",
-                    names.join(",")
-                ))
+                Some(format!("the {rule} applies only among {}", names.join(",")))
             })
             .collect()
+    }
+
+    /// Returns the names of the rules, such as "rule from a to b".
+    pub fn labels(&self) -> BTreeSet<String> {
+        self.labelled().map(|(label, _)| label).collect()
+    }
+
+    fn labelled(&self) -> impl Iterator<Item = (String, &PathSelection)> {
+        let settings = self
+            .settings
+            .iter()
+            .map(|setting| (format!("rule {}", setting.paths), &setting.paths));
+        settings.chain(self.cuts.iter().map(|cut| (cut.label(), &cut.paths)))
+    }
+
+    /// Returns the rules of paths that concern the holder of any of the `copies`.
+    pub fn from_copies(copies: Vec<Self>) -> Self {
+        Self::default().with_rules_of(copies)
     }
 
     /// Returns the paths of the partitions and rejections that `earlier` has, but these rules lack.

@@ -224,6 +224,14 @@ impl Rules {
         journal.awaited.clone_from(awaited);
     }
 
+    /// Makes this copy ignore the entries of its peers up to the time `now`.
+    pub(super) fn skip_changes_before(&mut self, now: Expiry) {
+        self.settle_journal();
+        if let Some(journal) = &mut self.journal {
+            journal.last_change = journal.last_change.max(now.0);
+        }
+    }
+
     /// Moves the checkpoint to the current rules, as the entries do not lead to them.
     pub(super) fn settle_journal(&mut self) {
         if let Some(journal) = &mut self.journal {

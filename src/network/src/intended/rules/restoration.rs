@@ -48,11 +48,15 @@ impl PathBound for super::ResolvedPartition {
 impl Rules {
     /// Replaces the copy of `holder` with the rules that its `peers` keep for it. Those of the
     /// `absent` peers follow through [`adopt_pair`](Self::adopt_pair).
+    ///
+    /// Without any peer, the network begins anew at the time `now`. The hosts may have been cleared,
+    /// so they take no earlier change between them from a host that returns.
     pub fn restore(
         &mut self,
         holder: &NodeName,
         peers: &BTreeMap<&NodeName, &Self>,
         absent: &BTreeSet<NodeName>,
+        now: Expiry,
     ) {
         let with_journal = peers.values().filter(|copy| copy.journal.is_some());
         let best =
@@ -63,6 +67,9 @@ impl Rules {
         };
 
         self.hand_journal_to(holder, absent);
+        if peers.is_empty() {
+            self.skip_changes_before(now);
+        }
         *self = self.caught_up(holder, peers.values().copied());
         for (name, copy) in peers {
             self.adopt_pair(name, copy);

@@ -106,7 +106,8 @@ fn conflicts_are_reported() {
     assert_eq!(
         refused("ip link set lh0 alias longhaul:eth7", "ip link del lh0"),
         "cannot read the traffic control state: `lh0` is already in use for interface `eth7`; \
-         only one interface per network namespace can be impaired at a time"
+         only one interface per network namespace can be impaired at a time, so run `longhaul \
+         clear` first"
     );
     run("tc qdisc add dev eth0 clsact");
     assert_eq!(
