@@ -218,6 +218,12 @@ fn timed_changes_survive_an_upgrade_and_end() {
     });
 }
 
+fn assert_cut(fixture: &Fixture) {
+    let mut ping = fixture.command_on(0, "ping");
+    ping.args(["-c", "1", "-W", "1", &by_v4(1)]);
+    assert_eq!(ping.output().unwrap().status.code(), Some(1));
+}
+
 #[test]
 fn refresh_keeps_the_changes_of_release_0_7() {
     // The build may need the network, which the namespaces lack.
@@ -240,14 +246,14 @@ fn refresh_keeps_the_changes_of_release_0_7() {
         succeed(&fixture, &released, "partition n2 n1 --one-way --for 1h");
 
         succeed(&fixture, current, "apply far.csv --for 1h --refresh");
-        assert!(fixture.ping_ms(0, 1).is_infinite());
+        assert_cut(&fixture);
 
         // The host that holds both changes comes back with a new agent.
         fixture.shut_down(1);
         install(&fixture, current);
         fixture.boot(1);
         succeed(&fixture, current, "apply far.csv --for 1h --refresh");
-        assert!(fixture.ping_ms(0, 1).is_infinite());
+        assert_cut(&fixture);
 
         succeed(&fixture, &released, "heal");
         assert_round_trip(&fixture, 200.0);
