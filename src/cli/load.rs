@@ -3,7 +3,7 @@
 mod summary;
 
 use std::io::Write;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -21,6 +21,7 @@ use super::shared_args::table_text;
 use super::signal_handler::EndEarly;
 use longhaul_core::formats;
 use longhaul_core::limited_reader;
+use longhaul_core::name_lookup;
 use longhaul_core::program::{YEAR, time};
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::storage;
@@ -355,15 +356,14 @@ fn options(args: &LoadArgs) -> anyhow::Result<LoadOptions> {
             excerpt(&args.url.to_string())
         );
     };
-    let target = (
-        authority.host().trim_matches(['[', ']']),
-        authority.port_u16().unwrap_or(80),
-    );
-    let addresses = target
-        .to_socket_addrs()
-        .with_context(|| format!("cannot resolve {}", excerpt(target.0)))?;
-    let targets: Vec<SocketAddr> = addresses.collect();
-    ensure!(!targets.is_empty(), "{} has no address", excerpt(target.0));
+    let host = authority.host().trim_matches(['[', ']']);
+    let port = authority.port_u16().unwrap_or(80);
+    let targets: Vec<SocketAddr> = name_lookup::addresses(host)
+        .with_context(|| format!("cannot resolve {}", excerpt(host)))?
+        .into_iter()
+        .map(|address| SocketAddr::new(address, port))
+        .collect();
+    ensure!(!targets.is_empty(), "{} has no address", excerpt(host));
     let mut headers = HeaderMap::new();
     headers.extend(args.header.iter().cloned());
     if let Some(service) = &args.service {

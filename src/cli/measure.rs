@@ -118,11 +118,7 @@ fn measure_now(
         result.comparison.verdict = longhaul_measure::Verdict::Fail;
     }
     if !result.comparison.interrupted {
-        recorder.record(started, || {
-            PathSample::from_measurement(result.applied.names(), &result.raw)
-                .into_values()
-                .collect()
-        })?;
+        recorder.record(started, || PathSample::from_live(&result))?;
     }
     print(&result, out)?;
     args.json.write(|| json(&result))?;

@@ -33,6 +33,7 @@ impl MeasurementOutput {
             MeasurementSummary::new(result.applied.names(), &result.comparison, &result.check);
         summary.judges_delays = result.judges_delays;
         summary.is_added_delay = result.expected.has_subtracted_base();
+        summary.is_loss_explained = result.is_loss_explained();
 
         let mut live = Self::new(&summary, result.expected.is_covered_by(&result.check));
         live.findings

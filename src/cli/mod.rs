@@ -3,6 +3,7 @@
 
 mod append_option;
 mod apply_and_clear;
+mod check_memory;
 mod ci;
 mod claims;
 mod command_aliases;

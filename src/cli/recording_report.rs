@@ -7,16 +7,19 @@ use std::process::ExitCode;
 use anyhow::ensure;
 use clap::Args;
 
+use super::check_memory::CheckMemory;
 use super::exit_codes::yes_or_no;
 use super::json_option::JsonOutputArgs;
+use super::matrix::print_note;
 use super::trace_selection::TraceSelectionArgs;
 use longhaul_console::output::{self, Level};
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage;
 use longhaul_core::storage::output_directory;
 use longhaul_core::storage::overwrite_policy::OutputKind;
-use longhaul_network::timeline::TraceError;
-use longhaul_report::recording::{History, HistoryBuilder};
+use longhaul_network::timeline::{LogError, SkippedLines, scan_logs};
+use longhaul_report::recording::{Analysis, HistoryBuilder};
 use longhaul_report::recording_report::{self, PAGE_START};
 
 /// The options of `report` that apply only to recordings.
@@ -25,6 +28,9 @@ pub(super) struct RecordingReportArgs {
     /// Print only what is wrong now, and exit with 1 if anything is or the recording has stopped
     #[arg(long)]
     check: bool,
+    /// With --check, print only what began or ended since the previous run
+    #[arg(long, requires = "check")]
+    changes: bool,
     #[command(flatten)]
     selection: TraceSelectionArgs,
     #[command(flatten)]
@@ -47,25 +53,59 @@ impl RecordingReportArgs {
         Ok(())
     }
 
-    fn read(&self, files: &[PathBuf]) -> anyhow::Result<History> {
+    fn read(&self, files: &[PathBuf]) -> Result<(Analysis, Option<SkippedLines>), LogError> {
         let read_part = |selection: &TraceSelectionArgs| {
             let mut builder = HistoryBuilder::default();
-            let scan = selection.scan(files, &mut |sample| builder.add(sample))?;
-            anyhow::Ok(builder.finish(scan))
+            let scan = scan_logs(files, selection.selection(), &mut |sample| {
+                builder.add(sample);
+            })?;
+            for note in &scan.trace.notes {
+                print_note(&format!("{}: {note}", files[0].display()));
+            }
+            Ok((
+                builder.analyse(scan.trace, scan.has_round_trips),
+                scan.skipped,
+            ))
         };
 
         read_part(&self.selection).or_else(|error| {
-            let cause = error.downcast_ref::<TraceError>();
-            if !self.check || !cause.is_some_and(TraceError::is_outside_trace) {
+            if !self.check || !matches!(&error, LogError::Trace(cause) if cause.is_outside_trace())
+            {
                 return Err(error);
             }
             // The recording may have stopped before `--since`.
             match read_part(&self.selection.without_window()) {
-                Ok(history) if history.has_stopped() && !self.selection.has_end() => Ok(history),
+                Ok(all) if all.0.history.has_stopped() && !self.selection.has_end() => Ok(all),
                 _ => Err(error),
             }
         })
     }
+}
+
+/// Leaves out the pages of earlier reports, which a pattern such as `day.csv*` may match.
+fn without_pages(files: &[PathBuf]) -> Vec<PathBuf> {
+    let mut logs = files.to_vec();
+    logs.retain(|file| !has_extension(file, &["html"]) || !is_page(file));
+    if logs.is_empty() {
+        files.to_vec()
+    } else {
+        logs
+    }
+}
+
+fn is_page(file: &Path) -> bool {
+    let kind = OutputKind::Binary(PAGE_START.as_bytes());
+    file.is_file() && storage::may_replace(file, kind, false).is_ok_and(|is_own| is_own)
+}
+
+fn warn_of_skipped(skipped: &SkippedLines) {
+    output::eprint([Message::warning(match skipped.count {
+        1 => format!("1 invalid line is skipped: {}", skipped.first),
+        count => format!(
+            "{count} invalid lines are skipped; the first is {}",
+            skipped.first
+        ),
+    })]);
 }
 
 /// Reports the recording in `files`, which are at least one.
@@ -78,6 +118,11 @@ pub(super) fn run(
     if args.check && !output::is_verbose() {
         output::set_level(Level::Quiet);
     }
+    ensure!(
+        !(args.changes && args.json.is_printed()),
+        "--changes and --json cannot both go to standard output; write --json=FILE"
+    );
+    let files = &without_pages(files)[..];
     let page = if output.is_some() || !(args.check || args.json.is_printed()) {
         Some(page_file(&files[0], output)?)
     } else {
@@ -88,8 +133,22 @@ pub(super) fn run(
         !(is_page_printed && args.json.is_printed()),
         "the page and --json cannot both go to standard output; name a file for one of them"
     );
+    ensure!(
+        !(is_page_printed && args.changes),
+        "the page and --changes cannot both go to standard output; name a file for the page"
+    );
 
-    let history = args.read(files)?;
+    // The memory comes first, so that overlapping checks see the recording in their order.
+    let mut memory = (args.changes).then(|| CheckMemory::open(files, &args.selection.path_flags()));
+    let (analysis, skipped) = args.read(files)?;
+    let history = &analysis.history;
+    let has_new_lines = memory.as_mut().is_none_or(|memory| {
+        memory.count_skipped(skipped.as_ref().map_or(0, |skipped| skipped.count))
+    });
+    if has_new_lines && let Some(skipped) = &skipped {
+        warn_of_skipped(skipped);
+    }
+
     let name = match files {
         [first, rest @ ..] if !rest.is_empty() => {
             format!("{} and {} more", first.display(), rest.len())
@@ -104,19 +163,21 @@ pub(super) fn run(
 
     // Neither a full disk nor a closed pipe may prevent the other output.
     let written = page.as_deref().map(|file| {
-        let text = recording_report::page(&history, &name, &args.selection.as_flags());
+        let text = recording_report::page(history, &name, &args.selection.as_flags());
         write_page(file, &text).map(|()| shown_path(file))
     });
     let is_alarm = args.check && history.needs_attention();
     let is_json_printed = args
         .json
-        .write_instead_of_text(out, || recording_report::json(&history))?;
-    if !is_json_printed && !is_page_printed {
+        .write_instead_of_text(out, || recording_report::json(history))?;
+    if let Some(memory) = memory {
+        memory.report_changes(&analysis, &name, out)?;
+    } else if !is_json_printed && !is_page_printed {
         let page = written.as_ref().and_then(|outcome| outcome.as_deref().ok());
         let messages = if args.check {
-            recording_report::alarm(&history, &name)
+            recording_report::alarm(history, &name)
         } else {
-            recording_report::summary(&history, &name, page)
+            recording_report::summary(history, &name, page)
         };
         output::summarize(out, !is_alarm, messages)?;
     }

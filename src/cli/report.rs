@@ -27,13 +27,14 @@ Examples:
   longhaul report week.csv                       # writes week.html
   longhaul report runs/one --output paper/runs --width 85mm --no-titles
   longhaul report week.csv --since 2026-12-03 --path oslo --output oslo.html
-  longhaul report day.csv* --check               # from cron, with rotated files
+  longhaul report ping.log                       # the output of ping -D
+  longhaul report day.csv* --check --changes     # from cron, with rotated files
 
 For a run, writes report.html, metrics.csv, every figure as SVG, PNG and PDF in figures/, and LaTeX
 tables in tables/. The output is reproducible and needs no network access. For an unfinished run,
 the report covers the finished trials.
 
-For a recording from `measure --append` or `watch --append`, prints what is wrong now and what changed before, and writes one page with the graphs of the paths. With --check or --json, the page needs --output.
+For a recording from `measure --append` or `watch --append`, a table such as time,rtt, or a log of `ping -D`, prints what is wrong now and what changed before, and writes one page with the graphs of the paths. With --check or --json, the page needs --output.
 
 Exit code: 0 the report was written, even if claims fail or there are incidents; 1 with --check, something is wrong now; 2 the input is not a run or a recording, or the output is not writable.")]
 pub(super) struct ReportArgs {
@@ -114,7 +115,7 @@ fn is_recording(input: &Path) -> bool {
     if input.exists() {
         !input.is_dir() && !has_extension(input, &["yaml", "yml", "json"])
     } else {
-        input == Path::new("-") || has_extension(input, &["csv", "tsv", "gz"])
+        input == Path::new("-") || has_extension(input, &["csv", "tsv", "gz", "log"])
     }
 }
 

@@ -290,7 +290,7 @@ pub(super) struct ProbeArgs {
     /// Number of probes per path [default: 10; fewer with more than 316 nodes]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     probes: Option<u32>,
-    /// Time between consecutive probes on each path [default: 8ms]
+    /// Time between consecutive probes on each path [default: 8ms; 1s for targets]
     #[arg(long, value_name = "DURATION", value_parser = time(Span::from_micros(100), Span::from_secs(60)))]
     interval: Option<Span>,
     /// Random seed of the measurement

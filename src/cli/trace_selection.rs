@@ -1,13 +1,10 @@
 //! The options that select a time window and paths of a trace.
 
-use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use anyhow::Context;
 use clap::Args;
 
-use super::matrix::{SplitRtt, print_note};
-use longhaul_network::timeline::{PathFilter, TimeBound, TraceSample, TraceScan, TraceSelection};
+use longhaul_network::timeline::{PathFilter, TimeBound, TraceSelection};
 
 #[derive(Debug, Clone, Default, Args)]
 pub(super) struct TimeWindowArgs {
@@ -65,31 +62,9 @@ impl TraceSelectionArgs {
         }
     }
 
-    /// Passes the selected samples of the trace in `files` to `each`, and prints the notes. Round
-    /// trips are halved.
-    pub(super) fn scan(
-        &self,
-        files: &[PathBuf],
-        each: &mut dyn FnMut(TraceSample),
-    ) -> anyhow::Result<TraceScan> {
-        let name = files[0].display();
-        let reader = SplitRtt::halving(self.clone());
-        let scanned = match files {
-            [file] => reader.scan(file, each)?,
-            _ => reader.scan_joined(files, each)?,
-        };
-        let (scan, has_round_trips) = scanned.with_context(|| {
-            format!(
-                "{name} is not a recording, which has the columns time,from,to,delay; make one \
-                 with `longhaul measure --append FILE`"
-            )
-        })?;
-        if has_round_trips {
-            print_note(&format!(
-                "{name}: the delays are halves of its round-trip times"
-            ));
-        }
-        Ok(scan)
+    /// Formats only the paths as flags.
+    pub(super) fn path_flags(&self) -> String {
+        self.without_window().as_flags()
     }
 
     /// Formats the given options as flags, each preceded by a space.

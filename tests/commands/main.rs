@@ -34,6 +34,7 @@ mod place_cli;
 mod program;
 mod prometheus_access;
 mod provenance;
+mod recording_logs;
 mod recording_report;
 mod refusals;
 mod repetitions;

@@ -141,8 +141,8 @@ fn rotated_and_gzipped_files_are_one_recording() {
     )
     .unwrap();
     assert_has(
-        &expect_exit(path, &format!("report {files}"), 2),
-        "log.csv.1:2",
+        &expect_exit(path, &format!("report {files}"), 0),
+        "warning: 1 invalid line is skipped: log.csv.1:2",
     );
 
     let packed = fs::read(path.join("log.csv.2.gz")).unwrap();

@@ -92,6 +92,7 @@ impl Sandbox {
             )
             .env("LONGHAUL_RUNTIME_DIR", self.root.path().join("run"))
             .env("XDG_CACHE_HOME", self.root.path().join("cache"))
+            .env("XDG_STATE_HOME", self.root.path().join("state"))
             .env("CALLS", self.work().join("calls"))
             .envs(longhaul_harness::ENVIRONMENT)
             .env_remove("LONGHAUL_LAB")

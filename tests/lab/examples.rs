@@ -61,7 +61,7 @@ const ELSEWHERE: [(&str, &str); 9] = [
     ("--virtual", "needs longhaul's kernel"),
     ("longhaul kernel", "kernel"),
     ("--hosts", "no ssh here"),
-    ("--targets", "failed to lookup address"),
+    ("--targets", "the name does not resolve"),
     ("--kube", "no cluster here"),
     ("| kubectl", "no cluster here"),
     ("--compose", "compose"),

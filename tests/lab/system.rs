@@ -21,6 +21,7 @@ mod migrations;
 mod outage;
 mod outside;
 mod own_policies;
+mod production_targets;
 mod program_settings;
 mod programs;
 mod queues;

@@ -37,7 +37,7 @@ fn measure(user: &User, targets: &str, code: i32) -> String {
     user.write("server.py", SERVER);
     let line = format!(
         "python3 server.py ./longhaul lab exec here -- ./longhaul measure --targets {targets} \
-         --probes 5 --append day.csv"
+         --probes 5 --interval 50ms --append day.csv"
     );
     printed(user, &on("db", &line), code)
 }
@@ -88,7 +88,7 @@ fn silent_closed_and_unknown_targets_are_outages() {
     let failure = measure(&user, targets, 1);
     user.succeed(&["lab", "down"]);
 
-    assert!(failure.contains("db: Connection refused"), "{failure}");
+    assert_causes(&failure);
     for (target, loss) in [
         ("router", "100%"),
         ("web", "100%"),
@@ -104,6 +104,44 @@ fn silent_closed_and_unknown_targets_are_outages() {
     }
     let alarm = printed(&user, &["report", "day.csv", "--check"], 1);
     assert!(alarm.contains("outage"), "{alarm}");
+    assert_causes(&alarm);
+}
+
+/// Asserts that each kind of failure has its own line, and that only silence suggests a firewall.
+fn assert_causes(text: &str) {
+    for (target, cause) in [
+        ("router, web: ", "no answer"),
+        ("db: ", "the port refuses connections"),
+        ("nowhere.invalid: ", "the name does not resolve"),
+    ] {
+        let line = text.lines().find(|line| line.contains(target));
+        assert!(line.is_some_and(|line| line.contains(cause)), "{text}");
+    }
+    let mut hints = text.lines().filter(|line| line.contains("firewall"));
+    assert!(
+        hints.next().is_some_and(|line| line.contains("router")),
+        "{text}"
+    );
+    assert_eq!(hints.next(), None, "{text}");
+}
+
+#[test]
+fn name_that_only_getent_knows_is_measured() {
+    const SCRIPT: &str = r#"
+        ip link set lo up && cd "$1"
+        printf '#!/bin/sh\n[ "$2" = nas.local ] && echo 127.0.0.9 STREAM nas.local' > getent
+        chmod +x getent
+        PATH=$PWD:$PATH "$0" measure --targets nas.local --probes 1"#;
+    skip_without_namespaces!();
+
+    let folder = tempfile::tempdir().unwrap();
+    let output = std::process::Command::new("unshare")
+        .args(["--map-root-user", "--net", "sh", "-ec", SCRIPT])
+        .arg(env!("CARGO_BIN_EXE_longhaul"))
+        .arg(folder.path())
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", describe(&output));
 }
 
 #[test]

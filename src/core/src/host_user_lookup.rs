@@ -2,7 +2,8 @@
 //!
 //! glibc loads each source in `/etc/nsswitch.conf`, such as `systemd` or `mdns4_minimal`, as a
 //! shared library. Such a library needs the host's glibc version and crashes a static program
-//! linked against another. The `files` and `dns` sources are built in.
+//! linked against another. The `files` and `dns` sources are built in, and `name_lookup` asks the
+//! others through `getent`.
 #![allow(unsafe_code)] // glibc's function has no safe wrapper.
 
 /// Restricts host and user lookups to the name service (NSS) sources that are built into the

@@ -34,6 +34,10 @@ pub mod limited_reader;
 pub mod log;
 #[doc(hidden)]
 pub mod message;
+#[doc(hidden)]
+pub mod name_lookup;
+#[doc(hidden)]
+pub mod outage_cause;
 pub mod percentiles;
 #[doc(hidden)]
 pub mod processes;

@@ -18,7 +18,7 @@ use super::topology::is_containerlab;
 use super::workbook::{self, SheetChoice, WorkbookProblem};
 use longhaul_core::file_kind::FileKind;
 use longhaul_core::limited_reader::{LimitedReader, MAX_FILE_BYTES};
-use longhaul_core::text_decoding;
+use longhaul_core::{remedy, text_decoding};
 use longhaul_matrix::{DelayMatrix, MAX_NODES};
 
 /// Maximum file size: 24 characters for each cell of the largest matrix, plus its names.
@@ -87,6 +87,8 @@ pub fn read_table_file(path: &Path, choice: SheetChoice<'_>) -> Result<TableFile
 }
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+/// The highest ratio of compression that the format allows.
+const MAX_DEFLATE_RATIO: u64 = 1_032;
 
 /// The content of a regular file. A gzipped one can only seek to its start.
 #[derive(Debug)]
@@ -102,14 +104,52 @@ pub fn open_regular_file(path: &Path) -> Option<BufReader<RereadableFile>> {
         return None;
     }
 
-    let file = File::open(path).ok()?;
-    let mut start = [0; 2];
-    let content = if file.read_exact_at(&mut start, 0).is_ok() && start == GZIP_MAGIC {
-        RereadableFile::Gzipped(Box::new(MultiGzDecoder::new(file)))
-    } else {
-        RereadableFile::Plain(file)
+    open_rereadable(path).ok()
+}
+
+/// Like [`open_regular_file`], for a path that is known to be a regular file.
+pub fn open_rereadable(path: &Path) -> Result<BufReader<RereadableFile>, ReadError> {
+    let open = || {
+        check_unpacked_size(path)?;
+        let file = File::open(path).map_err(|error| remedy::reading(path, error))?;
+        Ok(if is_gzipped(&file) {
+            RereadableFile::Gzipped(Box::new(MultiGzDecoder::new(file)))
+        } else {
+            RereadableFile::Plain(file)
+        })
     };
-    Some(BufReader::with_capacity(1 << 16, content))
+    let content = open().map_err(|problem: Problem| {
+        ReadError::new(&path.display().to_string(), Place::File, problem)
+    })?;
+    Ok(BufReader::with_capacity(1 << 16, content))
+}
+
+fn is_gzipped(file: &File) -> bool {
+    let mut start = [0; 2];
+    file.read_exact_at(&mut start, 0).is_ok() && start == GZIP_MAGIC
+}
+
+/// Fails if `path` is a gzipped file whose content exceeds the limit of files. Unpacking is much
+/// faster than parsing, and the size in the file's trailer wraps at 4 GiB.
+fn check_unpacked_size(path: &Path) -> Result<(), Problem> {
+    let may_exceed = path
+        .metadata()
+        .is_ok_and(|found| found.is_file() && found.len() > MAX_FILE_BYTES / MAX_DEFLATE_RATIO);
+    if may_exceed
+        && let Ok(file) = File::open(path)
+        && is_gzipped(&file)
+    {
+        // The reader reports a damaged file.
+        let mut content = MultiGzDecoder::new(file).take(MAX_FILE_BYTES + 1);
+        if io::copy(&mut content, &mut io::sink()).is_ok_and(|size| size > MAX_FILE_BYTES) {
+            return Err(io::Error::other(format!(
+                "the file unpacks to more than {} MiB, which is the limit; split it",
+                MAX_FILE_BYTES >> 20
+            ))
+            .into());
+        }
+    }
+    Ok(())
 }
 
 impl Read for RereadableFile {
@@ -190,6 +230,7 @@ fn parse_within(
 }
 
 fn open(path: &Path) -> Result<LimitedReader<File>, Problem> {
+    check_unpacked_size(path)?;
     LimitedReader::open(path).map_err(|error| match error.kind() {
         ErrorKind::IsADirectory => Problem::Directory,
         _ => error.into(),

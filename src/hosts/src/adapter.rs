@@ -1,11 +1,11 @@
 //! The testbed adapter for the hosts of an inventory, some of which may be containers.
 
-use std::net::ToSocketAddrs;
 use std::sync::Arc;
 use std::time::Duration;
 use std::time::SystemTime;
 
 use crate::followed_lists;
+use longhaul_core::name_lookup;
 use longhaul_core::program::version;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_network::intended::{IntendedNetwork, LookupNode, NameScope, Regions, RuleChange};
@@ -78,15 +78,12 @@ impl InventorySelection {
             if !is_cut || host.reach != HostAccess::Program {
                 continue;
             }
-            let mut targets = (host.ssh.host.as_str(), 0)
-                .to_socket_addrs()
-                .into_iter()
-                .flatten();
+            let mut targets = name_lookup::addresses(&host.ssh.host).into_iter().flatten();
             if targets.any(|target| {
                 nodes[node]
                     .prefixes()
                     .iter()
-                    .any(|net| net.contains(&target.ip()))
+                    .any(|net| net.contains(&target))
             }) {
                 return Err(mismatch(format!(
                     "the partition would cut this machine (`{}`) off from `{}`, so longhaul could \

@@ -1,15 +1,17 @@
 //! The testbed of `--targets`: this machine, and hosts that it only probes.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use longhaul_agent::protocol::{Request, Response};
+use longhaul_core::outage_cause::OutageCause;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_measure::NodeClocks;
 use longhaul_measure::clock_offset::HostClock;
 use longhaul_measure::targets::{Target, TargetProber};
 use longhaul_testbed::port::{ConnectedTestbed, TestbedAdapter, TestbedIdentity, mismatch};
-use longhaul_testbed::{NodeResponses, NodeRole, Testbed, TestbedError};
+use longhaul_testbed::{NodeResponses, NodeRole, NodeState, Testbed, TestbedError};
 
 /// The index of this machine. The targets follow it.
 const THIS_MACHINE: NodeIndex = 0;
@@ -29,6 +31,7 @@ pub fn connect_targets(list: &str) -> Result<ConnectedTestbed, TestbedError> {
     let testbed = TargetTestbed {
         nodes: names.map(node).collect(),
         targets,
+        failures: BTreeMap::new(),
         prober: TargetProber::new()
             .map_err(|error| format!("cannot prepare the probes: {error}"))?,
     };
@@ -79,12 +82,14 @@ struct TargetTestbed {
     nodes: Vec<Node>,
     targets: Vec<Target>,
     prober: TargetProber,
+    /// The reason why the last probes to a node failed.
+    failures: BTreeMap<NodeIndex, OutageCause>,
 }
 
 impl TargetTestbed {
     /// Answers one of the requests that the nodes `asked` get together.
     fn answer(
-        &self,
+        &mut self,
         node: NodeIndex,
         request: &Request,
         asked: &[NodeIndex],
@@ -104,7 +109,13 @@ impl TargetTestbed {
                     .map(|node| self.targets.get(node.checked_sub(1)?))
                     .collect();
                 let report = self.prober.run(request, &targets);
-                Response::Probed(Box::new(report.map_err(|error| error.to_string())?))
+                let report = report.map_err(|error| error.to_string())?;
+
+                self.failures.retain(|node, _| !asked.contains(node));
+                for (position, cause) in report.failures {
+                    self.failures.insert(asked[position], cause);
+                }
+                Response::Probed(Box::new(report.probes))
             }
             _ => Response::Failed("a target only answers probes".to_owned().into()),
         })
@@ -129,6 +140,13 @@ impl Testbed for TargetTestbed {
             NodeRole::Agent
         } else {
             NodeRole::Destination
+        }
+    }
+
+    fn state(&self, node: NodeIndex) -> NodeState {
+        NodeState {
+            probe_failure: self.failures.get(&node).copied(),
+            ..NodeState::default()
         }
     }
 

@@ -10,7 +10,7 @@ use crate::path_tables::{
 };
 use crate::rate_check_results::rate_lines;
 use crate::verdict_text::{
-    cause_lines, long_tail, reachability_line, summary_line_with_links, undersampled_text,
+    lines_for_causes, long_tail, reachability_line, summary_line_with_links, undersampled_text,
     verdict_text,
 };
 use longhaul_core::message::{Message, Role, labelled};
@@ -42,6 +42,8 @@ pub struct MeasurementSummary<'a> {
     pub is_added_delay: bool,
     /// True if the caller explains why paths fail, so that no next step is suggested.
     pub is_cause_known: bool,
+    /// True if the caller names the reason for each path that has lost too many probes.
+    pub is_loss_explained: bool,
 }
 
 impl<'a> MeasurementSummary<'a> {
@@ -58,6 +60,7 @@ impl<'a> MeasurementSummary<'a> {
             judges_delays: true,
             is_added_delay: false,
             is_cause_known: false,
+            is_loss_explained: false,
         }
     }
 
@@ -148,7 +151,10 @@ impl<'a> MeasurementSummary<'a> {
         } else {
             reachability_line(comparison)
         })];
-        messages.extend(cause_lines(comparison).into_iter().map(Message::failure));
+        let causes = lines_for_causes(comparison, |reason| {
+            reason != VerdictReason::Lost || !self.is_loss_explained
+        });
+        messages.extend(causes.into_iter().map(Message::failure));
         messages.extend(labelled(missing_lines(names, &comparison.missing)));
 
         let link_lines = if is_verbose {
@@ -186,7 +192,9 @@ impl<'a> MeasurementSummary<'a> {
         }
 
         messages.extend(beyond_messages(check));
-        messages.extend(next_step(comparison).filter(|_| !self.is_cause_known));
+        if !self.is_cause_known && !self.is_loss_explained {
+            messages.extend(next_step(comparison));
+        }
         if self.has_passed() && self.judges_delays {
             messages.extend(self.outlier_note());
             messages.extend(undersampled_text(comparison, &check.not_judged()).map(Message::note));

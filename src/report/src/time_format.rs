@@ -72,6 +72,8 @@ pub(crate) fn duration_text(duration: Duration) -> String {
 pub(crate) struct TimeFormat {
     has_dates: bool,
     has_seconds: bool,
+    /// The text after each time or period.
+    zone: &'static str,
 }
 
 impl TimeFormat {
@@ -80,10 +82,23 @@ impl TimeFormat {
             has_dates: history.has_dates,
             // Samples from cron can be slightly less than a minute apart.
             has_seconds: history.interval.is_none_or(|step| step.as_secs() < 55),
+            zone: "",
+        }
+    }
+
+    /// Returns a format for lines that are read without a heading, which would name the zone.
+    pub(crate) fn with_zone(self) -> Self {
+        Self {
+            zone: " UTC",
+            ..self
         }
     }
 
     pub(crate) fn time(self, at: Duration) -> String {
+        self.bare_time(at) + self.zone
+    }
+
+    fn bare_time(self, at: Duration) -> String {
         if !self.has_dates {
             return duration_text(at);
         }
@@ -93,19 +108,20 @@ impl TimeFormat {
 
     /// Formats a period as `2027-01-12 14:00 to 15:00 (1 h)`.
     pub(crate) fn period(self, period: Period) -> String {
-        let start = self.time(period.start);
         if period.length().is_zero() {
-            return start;
+            return self.time(period.start);
         }
+        let start = self.bare_time(period.start);
         if !self.has_dates {
             return format!("{start} to {}", self.time(period.end));
         }
         let end = if period.start.as_secs() / DAY == period.end.as_secs() / DAY {
             time_of_day(period.end.as_secs(), self.has_seconds)
         } else {
-            self.time(period.end)
+            self.bare_time(period.end)
         };
-        format!("{start} to {end} ({})", duration_text(period.length()))
+        let length = duration_text(period.length());
+        format!("{start} to {end}{} ({length})", self.zone)
     }
 }
 

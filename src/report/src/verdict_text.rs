@@ -234,9 +234,9 @@ pub fn undecided_cause_lines(comparison: &DelayComparison) -> Vec<String> {
     lines_for_causes(comparison, |reason| reason.verdict() != Verdict::Fail)
 }
 
-fn lines_for_causes(
+pub(crate) fn lines_for_causes(
     comparison: &DelayComparison,
-    is_shown: fn(&VerdictReason) -> bool,
+    is_shown: impl Fn(VerdictReason) -> bool,
 ) -> Vec<String> {
     let causes = [
         VerdictReason::Delay,
@@ -250,7 +250,7 @@ fn lines_for_causes(
     ];
     causes
         .into_iter()
-        .filter(is_shown)
+        .filter(|reason| is_shown(*reason))
         .filter_map(|verdict_reason| {
             let count = count_with_cause(comparison, verdict_reason);
             let verdict = match (verdict_reason, verdict_reason.verdict()) {

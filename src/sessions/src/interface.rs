@@ -92,6 +92,7 @@ impl Testbed for HostTestbed {
             has_exited: self.has_exited(node),
             may_return: self.is_ssh_host(node) && !self.is_stopped(node),
             distant_round_trip: self.round_trip_if_distant(node),
+            probe_failure: None,
         }
     }
 

@@ -38,12 +38,16 @@ pub struct MeasureOptions {
 impl MeasureOptions {
     /// Returns the planned duration of all probes between `nodes` nodes.
     pub fn schedule(&self, nodes: usize) -> Span {
+        self.duration(nodes, ProbePattern::Rounds)
+    }
+
+    fn duration(&self, nodes: usize, pattern: ProbePattern) -> Span {
         let plan = ProbePlan {
             nodes,
             probes: self.probes,
             warm_up: self.warm_up,
             interval: self.interval,
-            pattern: ProbePattern::Rounds,
+            pattern,
         };
         plan.duration()
     }
@@ -169,6 +173,18 @@ impl dyn Testbed + '_ {
         options: MeasureOptions,
         on_start: &dyn Fn(MeasurementStart),
     ) -> Result<MeasurementData, OperationError> {
+        self.measure_in_pattern(nodes, options, ProbePattern::Rounds, on_start)
+    }
+
+    /// Like `measure_among`, with the given order of the probes.
+    #[doc(hidden)]
+    pub fn measure_in_pattern(
+        &mut self,
+        nodes: &BTreeSet<NodeIndex>,
+        options: MeasureOptions,
+        pattern: ProbePattern,
+        on_start: &dyn Fn(MeasurementStart),
+    ) -> Result<MeasurementData, OperationError> {
         let clocks = self.clocks()?;
         let run = unique_run_id(options.run, &clocks, self.now_ns());
         let mut factor = 1;
@@ -176,19 +192,20 @@ impl dyn Testbed + '_ {
             // Each attempt has its own ID, so that stray probes of an earlier one are ignored.
             let run = run ^ (attempt << 32);
             let options = MeasureOptions { run, ..options };
-            match self.measure_once(nodes, options, &clocks, factor, on_start) {
+            match self.measure_once(nodes, options, pattern, &clocks, factor, on_start) {
                 Err(error) if error.missed_start() => factor *= 4,
                 outcome => return outcome,
             }
         }
         let options = MeasureOptions { run, ..options };
-        self.measure_once(nodes, options, &clocks, factor, on_start)
+        self.measure_once(nodes, options, pattern, &clocks, factor, on_start)
     }
 
     fn measure_once(
         &mut self,
         nodes: &BTreeSet<NodeIndex>,
         options: MeasureOptions,
+        pattern: ProbePattern,
         clocks: &NodeClocks,
         factor: u32,
         on_start: &dyn Fn(MeasurementStart),
@@ -207,18 +224,12 @@ impl dyn Testbed + '_ {
         let lead = factor * reachable.testbed().lead()?;
         let start_ns = reachable.now_ns().saturating_add(nanos(lead));
         let start = MeasurementStart {
-            takes: lead + options.schedule(probed).as_duration(),
+            takes: lead + options.duration(probed, pattern).as_duration(),
             run: options.run,
         };
         on_start(start);
         reachable.plan_probes(start, options.grace.as_duration());
-        let reports = probe(
-            &mut reachable,
-            options,
-            ProbePattern::Rounds,
-            clocks,
-            start_ns,
-        )?;
+        let reports = probe(&mut reachable, options, pattern, clocks, start_ns)?;
         self.collect(reports, options, clocks)
     }
 

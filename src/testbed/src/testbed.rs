@@ -7,6 +7,7 @@ use crate::layout::HostLayout;
 use crate::{OperationError, Reachability, TestbedError};
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_agent::replay::now_ns;
+use longhaul_core::outage_cause::OutageCause;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_measure::NodeClocks;
 
@@ -104,11 +105,18 @@ pub struct NodeState {
     /// The time in which the node answered the last [`Testbed::clocks`], if it is so far away that
     /// each request delays a periodic measurement.
     pub distant_round_trip: Option<Duration>,
+    /// The reason why the last probes to a target failed.
+    pub probe_failure: Option<OutageCause>,
 }
 
 impl dyn Testbed + '_ {
     pub fn has_agent(&self, node: NodeIndex) -> bool {
         self.role(node) == NodeRole::Agent
+    }
+
+    /// Returns `true` if some node only answers probes.
+    pub fn has_targets(&self) -> bool {
+        (0..self.nodes().len()).any(|node| self.role(node) == NodeRole::Destination)
     }
 
     pub fn machine(&self) -> Option<NodeIndex> {

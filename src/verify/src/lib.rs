@@ -15,6 +15,7 @@ mod pacing;
 mod path_subset;
 mod probe_interval;
 mod remeasurement;
+mod target_failures;
 mod verify_in_force;
 mod verify_steps;
 

@@ -8,10 +8,12 @@ use ipnet::IpNet;
 use super::own_latency::own_latency_notes;
 use super::pacing::Pacing;
 use super::remeasurement::{ATTEMPTS, Remeasurement, repeats};
+use super::target_failures::{failure_lines, target_failures};
 use super::{Measurement, MeasurementListener};
 use crate::judgement::{ExpectedResults, TestbedStatus, caveat_messages, drops_note};
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::message::{Message, labelled};
+use longhaul_core::outage_cause::OutageCause;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::{Delay, Span};
 use longhaul_matrix::DelayMatrix;
@@ -23,7 +25,7 @@ use longhaul_testbed::membership::has_network;
 use longhaul_testbed::port::{AdapterStatus, ConnectedTestbed, TestbedIdentity};
 use longhaul_testbed::real_delays::RealDelays;
 use longhaul_testbed::{
-    ErrorKind, MeasureOptions, MeasurementData, NodeRole, OperationError, Testbed, TestbedError,
+    ErrorKind, MeasureOptions, MeasurementData, OperationError, Testbed, TestbedError,
 };
 
 /// Maximum time to wait for probes that may be in a queue.
@@ -31,6 +33,9 @@ const MAX_QUEUEING: Span = Span::from_millis(30_000);
 
 /// Time to wait for replies between hosts, whose own latency may be that of a satellite link.
 const HOST_GRACE: Span = Span::from_millis(2_000);
+
+/// The interval of `ping`. Routers limit the rate of their answers.
+const PING_INTERVAL: Span = Span::from_millis(1_000);
 
 const CHANGED_MEANWHILE: &str = "the delays changed during this measurement; measure again";
 
@@ -44,6 +49,8 @@ pub struct LiveMeasurement {
     pub check: ImpairmentCheck,
     /// The probes as they were measured, without subtracting the latency of the real network.
     pub raw: MeasurementData,
+    /// The reason why probes failed, for each target that has one.
+    pub target_failures: BTreeMap<NodeIndex, OutageCause>,
     /// False if no delays are applied to a real network, so that only reachability is judged.
     pub judges_delays: bool,
     /// True if the applied delays changed during the measurement.
@@ -63,6 +70,14 @@ impl LiveMeasurement {
     /// Returns `true` if neither a matrix nor `set` has given the testbed any delays.
     pub fn lacks_delays(&self) -> bool {
         lacks_delays(&self.statuses)
+    }
+
+    /// Returns `true` if paths have lost too many probes, and the notes say why for each.
+    pub fn is_loss_explained(&self) -> bool {
+        let paths = self.comparison.paths.iter();
+        let mut lost = paths.filter(|path| path.cause == Some(VerdictReason::Lost));
+        !self.target_failures.is_empty()
+            && lost.all(|path| self.target_failures.contains_key(&path.to))
     }
 }
 
@@ -93,6 +108,33 @@ pub struct LiveSettings<'a> {
     pub listener: MeasurementListener<'a>,
 }
 
+impl LiveSettings<'_> {
+    /// Returns the options, adapted to a real network and to its targets.
+    fn options_for(
+        &self,
+        testbed: &dyn Testbed,
+        applied: &DelayMatrix,
+        has_delays: bool,
+    ) -> MeasureOptions {
+        let mut options = (self.options)(applied);
+        options.grace = options.grace.max(real_grace(testbed, self.period));
+
+        if testbed.has_targets() && !has_delays && !self.is_interval_fixed {
+            options.interval = options.interval.max(ping_pace(options.probes, self.period));
+            options.warm_up = 0;
+        }
+        options
+    }
+}
+
+/// Returns the time between the probes to a target. They must fit into half of a `period`.
+fn ping_pace(probes: u32, period: Option<Span>) -> Span {
+    let pauses = u64::from(probes.max(2) - 1);
+    period.map_or(PING_INTERVAL, |period| {
+        Span::from_nanos(period.as_nanos() / 2 / pauses).min(PING_INTERVAL)
+    })
+}
+
 /// Measures every path. Nodes that match the selection but lack their delays fail the measurement.
 pub fn measure_in_force(
     testbed: &mut ConnectedTestbed,
@@ -107,10 +149,8 @@ pub fn measure_in_force(
     let status = testbed.survey()?;
     let drift = take_drift(testbed, &status, &mut before);
     let applied = applied_matrix(testbed.nodes(), &before.statuses)?;
-    let mut options = (settings.options)(&applied);
-    options.grace = options
-        .grace
-        .max(real_grace(testbed.testbed(), settings.period));
+    let has_delays = !lacks_delays(&before.statuses);
+    let options = settings.options_for(testbed.testbed(), &applied, has_delays);
     let network = applied_network(&applied, testbed.nodes(), &before.statuses, options.ipv6);
     let pacing = Pacing {
         network: &network,
@@ -118,7 +158,6 @@ pub fn measure_in_force(
         is_interval_fixed: settings.is_interval_fixed,
     };
     let options = pacing.allow_for_slow_links(options);
-    let has_delays = !lacks_delays(&before.statuses);
     let real = if has_delays {
         RealDelays::recorded(testbed, &before.statuses)
     } else {
@@ -145,6 +184,12 @@ pub fn measure_in_force(
     let mut notes = caveat_messages(&measurement.measured, measurement.faults);
     notes.extend(labelled(judge.notes(&comparison)));
     notes.extend(own_latency_notes(testbed, &real, &comparison));
+    let target_failures = target_failures(testbed.testbed());
+    notes.extend(failure_lines(
+        testbed.nodes(),
+        &target_failures,
+        &comparison,
+    ));
     let has_changed = have_rows_changed(&before, &measurement.known);
     if comparison.verdict != Verdict::Pass {
         notes.extend(has_changed.then(|| Message::note(CHANGED_MEANWHILE)));
@@ -186,6 +231,7 @@ pub fn measure_in_force(
     Ok(LiveMeasurement {
         testbed: testbed.identity.clone(),
         raw,
+        target_failures,
         judges_delays: judge.judges_delays,
         has_changed,
         dropped: measurement.faults.dropped,
@@ -230,7 +276,7 @@ pub(super) fn real_grace(testbed: &dyn Testbed, period: Option<Span>) -> Span {
     let parts = if testbed.member_hosts().is_some() {
         // An agent awaits a silent peer for up to two and a half times as long.
         5
-    } else if (0..testbed.nodes().len()).any(|node| testbed.role(node) == NodeRole::Destination) {
+    } else if testbed.has_targets() {
         2
     } else {
         return Span::ZERO;

@@ -7,12 +7,15 @@ use std::collections::BTreeSet;
 use super::StepCallback;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
+use longhaul_measure::ProbePattern;
 use longhaul_testbed::{MeasureOptions, MeasurementData, OperationError, Testbed};
 
 /// Maximum duration of one turn (slice) of a long measurement, unless that allows fewer than
 /// [`MIN_PROBES`] probes per path.
 const MAX_TURN: Span = Span::from_millis(4_000);
 const MIN_PROBES: u32 = 2;
+/// Interval from which a node can probe all its peers at the same time.
+const LIGHT_INTERVAL: Span = Span::from_millis(100);
 
 /// Callbacks that observe and can interrupt measurements.
 #[derive(Clone, Copy)]
@@ -45,6 +48,13 @@ pub(super) fn in_turns_among(
     what: &str,
     listener: &MeasurementListener<'_>,
 ) -> Result<MeasurementData, OperationError> {
+    if probes_all_at_once(testbed, options) {
+        return testbed.measure_in_pattern(among, options, ProbePattern::Steady, &|start| {
+            (listener.begins)(start.run);
+            (listener.steps)(what, start.takes);
+        });
+    }
+
     let nodes = among.len();
     let mut all: Option<MeasurementData> = None;
     let mut sent = 0;
@@ -78,6 +88,12 @@ pub(super) fn in_turns_among(
         Some(all) => Ok(all),
         None => testbed.measure_among(among, options, &|started| (listener.begins)(started.run)),
     }
+}
+
+/// Returns `true` if there are targets, and probing all paths at the same time is a light load.
+fn probes_all_at_once(testbed: &dyn Testbed, options: MeasureOptions) -> bool {
+    let senders = (0..testbed.nodes().len()).filter(|node| testbed.has_agent(*node));
+    testbed.has_targets() && (options.interval >= LIGHT_INTERVAL || senders.count() == 1)
 }
 
 fn turns(options: MeasureOptions, nodes: usize) -> Vec<u32> {

@@ -119,11 +119,7 @@ impl MeasurementLoop {
             self.counted = None;
             self.send(MeasurementEvent::Nodes(names))?;
         }
-        self.record(number, probed_at.get(), || {
-            PathSample::from_measurement(&self.names, &result.raw)
-                .into_values()
-                .collect()
-        })?;
+        self.record(number, probed_at.get(), || PathSample::from_live(&result))?;
         let event = self.summarise(number, began, result);
         self.send(event)
     }

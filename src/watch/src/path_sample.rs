@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use longhaul_core::outage_cause::OutageCause;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Span;
 use longhaul_measure::{NodeClocks, ProbeSample};
 use longhaul_testbed::MeasurementData;
+use longhaul_verify::LiveMeasurement;
 
 /// The times that the probes of one path took.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,6 +60,8 @@ pub struct PathSample {
     pub min_ms: Option<f64>,
     pub max_ms: Option<f64>,
     pub probes: u32,
+    /// The reason for an outage of a target.
+    pub cause: Option<OutageCause>,
 }
 
 impl PathSample {
@@ -95,6 +99,7 @@ impl PathSample {
             min_ms: times.and_then(|times| Some(times.one_way_ms(times.min?))),
             max_ms: times.and_then(|times| Some(times.one_way_ms(times.max?))),
             probes,
+            cause: None,
         }
     }
 
@@ -108,6 +113,17 @@ impl PathSample {
         paths(names.len())
             .map(|(from, to)| Self::gap(&names[from], &names[to]))
             .collect()
+    }
+
+    /// Returns the samples that a recording gets for a measurement.
+    pub fn from_live(result: &LiveMeasurement) -> Vec<Self> {
+        let mut samples = Self::from_measurement(result.applied.names(), &result.raw);
+        for ((_, to), sample) in &mut samples {
+            if sample.probes > 0 && sample.delay_ms.is_none() {
+                sample.cause = result.target_failures.get(to).copied();
+            }
+        }
+        samples.into_values().collect()
     }
 
     /// Returns a sample for each path between `names` that can be probed.

@@ -188,7 +188,11 @@ impl TraceRecorder {
             Some('\n') => String::new(),
             Some(_) => "\n".to_owned(),
         };
-        text.extend(samples.iter().map(|sample| columns.line(&time, sample)));
+        for sample in samples {
+            // A comment also fits into the files of earlier releases, which keep their columns.
+            text.extend(sample.cause.map(|cause| cause.comment() + "\n"));
+            text += &columns.line(&time, sample);
+        }
         if is_cut {
             file.set_len(kept).map_err(failed)?;
         }

@@ -557,6 +557,10 @@ subjects:
         setup: printf 'time,from,to,delay_ms,loss\n2026-01-01T00:00:00Z,a,b,5,0%%\n' > dated.csv
         settings: RUN=dated.csv
         only: --check
+      checked:
+        setup: printf 'time,from,to,delay_ms,loss\n2026-01-01T00:00:00Z,a,b,NaN,100%%\n' > dated.csv
+        settings: RUN=dated.csv --check
+        only: --changes
   - name: compare
     samples: [BEFORE=two, AFTER=one, --metric=p50, --tolerance=900%, --assume=deterministic]
     forms: {plain: {setup: *runs, settings: BEFORE=one AFTER=two}}

@@ -1,7 +1,10 @@
 //! Fuzz targets for lists and logs: pairs, cities, addresses, ping, tcconfig and traces.
 
+use std::time::Duration;
+
 use longhaul_core::topology::NodeName;
 use longhaul_formats::generate::parse_cities;
+use longhaul_formats::internal::PingLogs;
 use longhaul_formats::{
     AddressList, FormatReader, NAMED_FORMATS, PingLog, ReadError, parse_pings, parse_tcconfig,
     to_tcconfig,
@@ -42,6 +45,7 @@ pub(crate) const PING: &[&str] = &[
     "timed out",
     "DUP!",
     "[1.5] ",
+    "[70.5] no answer yet for icmp_seq=70\n",
     "(",
     "-",
     "fd00::2%eth0",
@@ -143,6 +147,14 @@ pub(crate) fn ping(bytes: &[u8]) {
             bytes: bytes.to_vec(),
         };
         outcome(parse_pings(&[log], &addresses, lenient(bytes)), bytes);
+    }
+
+    let mut logs = PingLogs::new(|text| Duration::try_from_secs_f64(text.parse().ok()?).ok());
+    for line in String::from_utf8_lossy(bytes).lines() {
+        logs.add_line(line);
+    }
+    for sample in logs.into_series().unwrap_or_default().values().flatten() {
+        assert!(sample.lost <= sample.sent && sample.sent > 0);
     }
 }
 

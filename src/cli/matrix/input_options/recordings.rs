@@ -1,17 +1,11 @@
 //! Reads input files that may be recordings, without holding a recording in memory.
 
-use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 
-use anyhow::{Context, anyhow};
-
-use super::{RttSplitArg, SplitRtt, shown};
+use super::{SplitRtt, shown};
 use crate::cli::matrix::print_note;
-use crate::cli::matrix::worksheet_option::SheetArg;
-use crate::cli::trace_selection::TraceSelectionArgs;
 use longhaul_formats::csv::{CsvOptions, to_csv};
 use longhaul_formats::internal::open_regular_file;
 use longhaul_formats::{ReadError, ReadOptions, RegionTable};
@@ -33,17 +27,6 @@ pub(super) fn open(path: &Path) -> Option<TraceInput<'static>> {
 }
 
 impl SplitRtt {
-    /// Returns the options of a command that has only `selection`, and halves any round trips.
-    pub(in crate::cli) fn halving(selection: TraceSelectionArgs) -> Self {
-        Self {
-            split_rtt: Some(RttSplitArg::Halves),
-            rows: None,
-            sheet: SheetArg::default(),
-            selection,
-            state: Arc::default(),
-        }
-    }
-
     /// Reads a file, or standard input for `-`. Returns a table for the selected sheet of an Excel
     /// workbook, and for the medians of a recording.
     pub(in crate::cli) fn read_file(&self, path: &Path) -> Result<Vec<u8>, ReadError> {
@@ -107,33 +90,6 @@ impl SplitRtt {
                 .get_or_init(|| (path.to_owned(), bytes.clone()));
         }
         Ok(scanned)
-    }
-
-    /// Like [`Self::scan`], for a recording in several files.
-    pub(in crate::cli) fn scan_joined(
-        &self,
-        paths: &[PathBuf],
-        each: &mut dyn FnMut(TraceSample),
-    ) -> anyhow::Result<Option<(TraceScan, bool)>> {
-        let mut parts = Vec::new();
-        for path in paths {
-            let name = shown(path);
-            let mut file = File::open(path).with_context(|| format!("cannot read {name}"))?;
-            // Rotation leaves an empty file.
-            if file.read(&mut [0]).is_ok_and(|count| count == 0) {
-                continue;
-            }
-            let part = open(path).with_context(|| {
-                format!(
-                    "{name} is damaged, or not as `--append` writes it; leave it out, or report it \
-                     alone"
-                )
-            })?;
-            parts.push((name, part));
-        }
-
-        let input = TraceInput::join(parts).map_err(|name| anyhow!("{name} is not a recording"))?;
-        self.scan_input(&paths[0], input, each)
     }
 
     fn scan_input(

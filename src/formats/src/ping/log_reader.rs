@@ -85,6 +85,11 @@ pub(crate) fn recognises(text: &str) -> bool {
         })
 }
 
+/// Returns `true` for a line that may contain numbers, but no individual round trip.
+pub(super) fn is_other_line(line: &str) -> bool {
+    OTHER_LINES.iter().any(|start| line.starts_with(start))
+}
+
 /// Identifies an unsupported program whose logs resemble ping's.
 fn other_program(text: &str) -> Option<&'static str> {
     if head_contains(text, &["PsPing", "TCP connect to "]) {
@@ -206,7 +211,7 @@ impl<'a> PingLogReader<'a> {
             .iter()
             .find_map(|program| line.strip_prefix(program))
             .unwrap_or(line);
-        if OTHER_LINES.iter().any(|start| line.starts_with(start)) {
+        if is_other_line(line) || reply::has_negative_time(line) {
             return Ok(());
         }
         if let Some(reply) = reply::reply(line)? {
@@ -409,7 +414,7 @@ impl<'a> PingLogReader<'a> {
 }
 
 /// Parses the target from a run's header. Returns `None` for other lines.
-fn header(line: &str) -> Option<PingedHost> {
+pub(super) fn header(line: &str) -> Option<PingedHost> {
     if let Some(target) = reply::cisco_header(line) {
         return Some(PingedHost::new(target, parse_address(target)));
     }

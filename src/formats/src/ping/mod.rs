@@ -9,6 +9,7 @@ mod mtr_last_hop;
 mod pair_collector;
 mod reply;
 pub(super) mod ripe_atlas;
+pub(super) mod series;
 pub(super) mod terminal_cleanup;
 
 pub(crate) use error::PingProblem;

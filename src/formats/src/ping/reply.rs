@@ -92,6 +92,11 @@ pub(super) fn reply(line: &str) -> Result<Option<PingReply>, Problem> {
     }))
 }
 
+/// Returns `true` for the reply that ping prints if the clock was set back during its probe.
+pub(super) fn has_negative_time(line: &str) -> bool {
+    line.contains(" time=-")
+}
+
 /// Returns the field that precedes the TTL. This locates the sequence number when its key is in
 /// another language.
 fn field_before_ttl<'f, 'a>(fields: &'f [ReplyField<'a>]) -> Option<&'f ReplyField<'a>> {

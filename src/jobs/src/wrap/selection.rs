@@ -1,9 +1,10 @@
 //! [`ServerSelection`]: the servers that are behind the impaired network.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::IpNet;
 
+use longhaul_core::name_lookup;
 use longhaul_network::intended::{PortFilter, ServerFilter, TrafficSelector};
 use longhaul_shaping::{PacketSelector, PortRange, Protocol, ProtocolPorts};
 use longhaul_tc::line::loopback::ServerAddress;
@@ -71,14 +72,10 @@ pub(super) fn networks(host: &str) -> Result<Vec<IpNet>, TestbedError> {
     if let Ok(network) = host.parse::<IpNet>() {
         return Ok(vec![network.trunc()]);
     }
-    let addresses = (host.trim_matches(['[', ']']), 0_u16)
-        .to_socket_addrs()
-        .map_err(|error| {
-            format!(
-                "cannot find the host `{host}`: {error}; give its address, or a port such as 5432"
-            )
-        })?;
-    Ok(addresses.map(|address| IpNet::from(address.ip())).collect())
+    let addresses = name_lookup::addresses(host.trim_matches(['[', ']'])).map_err(|error| {
+        format!("cannot find the host `{host}`: {error}; give its address, or a port such as 5432")
+    })?;
+    Ok(addresses.into_iter().map(IpNet::from).collect())
 }
 
 /// Returns the port of a server. Packets without one count as ICMP.

@@ -1,16 +1,18 @@
-//! Times TCP handshakes, each of which takes one round trip.
+//! Times the first round trip of TCP handshakes, and resets them before they are complete.
+//!
+//! The server's kernel answers the SYN, but its program never gets a connection. Servers log empty
+//! connections, and MySQL and sshd block their sender.
 
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use longhaul_core::outage_cause::OutageCause;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, ppoll};
-use nix::sys::socket::{
-    AddressFamily, SockFlag, SockType, SockaddrStorage, connect, getsockopt, socket, sockopt,
-};
+use socket2::{Domain, Socket, Type};
 
 use super::Outcome;
 use crate::ProbeRequest;
@@ -22,11 +24,11 @@ const MAX_PENDING: usize = 5;
 
 struct Handshake {
     index: usize,
-    socket: OwnedFd,
+    socket: Socket,
     started: Instant,
 }
 
-/// Opens and closes a connection for each probe of `request`. Only a completed one counts.
+/// Starts a handshake for each probe of `request`. Only one that the server accepts counts.
 pub(super) fn time(
     address: SocketAddr,
     request: &ProbeRequest,
@@ -56,27 +58,33 @@ pub(super) fn time(
 
 /// Adds a probe to `outcome`. Returns its handshake, unless that has failed at once.
 fn start(address: SocketAddr, outcome: &mut Outcome) -> io::Result<Option<Handshake>> {
-    let family = match address {
-        SocketAddr::V4(_) => AddressFamily::Inet,
-        SocketAddr::V6(_) => AddressFamily::Inet6,
-    };
-    let flags = SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC;
+    let socket = Socket::new(
+        Domain::for_address(address),
+        Type::STREAM.nonblocking(),
+        None,
+    )?;
+    // The kernel then holds back the final ACK for 200 ms, and closing sends a reset in its place.
+    socket.set_tcp_quickack(false)?;
+    socket.set_linger(Some(Duration::ZERO))?;
+
     let handshake = Handshake {
         index: outcome.round_trips.len(),
-        socket: socket(family, SockType::Stream, flags, None)?,
+        socket,
         started: Instant::now(),
     };
     outcome.round_trips.push(None);
 
-    match connect(
-        handshake.socket.as_raw_fd(),
-        &SockaddrStorage::from(address),
-    ) {
-        Ok(()) | Err(Errno::EINPROGRESS) => Ok(Some(handshake)),
-        Err(error) => {
-            outcome.failure = Some(error.desc().to_owned());
+    match handshake.socket.connect(&address.into()) {
+        Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
+            outcome.failure = Some(OutageCause::Refused);
             Ok(None)
         }
+        Err(error) if error.raw_os_error() != Some(libc::EINPROGRESS) => {
+            outcome.failure = Some(OutageCause::Unsent);
+            outcome.refusal = Some(error.to_string());
+            Ok(None)
+        }
+        _ => Ok(Some(handshake)),
     }
 }
 
@@ -100,9 +108,13 @@ fn wait(pending: &mut Vec<Handshake>, until: Instant, outcome: &mut Outcome) -> 
     for (handshake, has_ended) in std::mem::take(pending).into_iter().zip(ended) {
         let took = now - handshake.started;
         if has_ended {
-            match getsockopt(&handshake.socket, sockopt::SocketError)? {
-                0 => outcome.round_trips[handshake.index] = Some(took),
-                code => outcome.failure = Some(Errno::from_raw(code).desc().to_owned()),
+            match handshake.socket.take_error()? {
+                None => outcome.round_trips[handshake.index] = Some(took),
+                Some(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                    outcome.failure = Some(OutageCause::Refused);
+                }
+                // A router has reported that the host does not answer.
+                Some(error) => tracing::debug!("a handshake has failed: {error}"),
             }
         } else if took < TIMEOUT {
             pending.push(handshake);

@@ -4,11 +4,14 @@ mod handshakes;
 mod ping_program;
 mod target;
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, ScopedJoinHandle};
 use std::time::Duration;
+
+use longhaul_core::outage_cause::OutageCause;
 
 use crate::icmp_socket::{SocketKind, realtime_ns};
 use crate::{
@@ -39,16 +42,43 @@ pub enum TargetError {
 struct Outcome {
     round_trips: Vec<Option<Duration>>,
     /// The reason why probes failed, if it is not mere silence.
-    failure: Option<String>,
+    failure: Option<OutageCause>,
+    /// The kernel's reason for rejecting probes.
+    refusal: Option<String>,
 }
 
 impl Outcome {
-    fn failed(probes: u32, reason: String) -> Self {
+    fn failed(probes: u32, cause: OutageCause) -> Self {
         Self {
             round_trips: vec![None; probes as usize],
-            failure: Some(reason),
+            failure: Some(cause),
+            refusal: None,
         }
     }
+
+    fn lost(&self) -> usize {
+        self.round_trips
+            .iter()
+            .filter(|time| time.is_none())
+            .count()
+    }
+
+    fn is_answered(&self) -> bool {
+        self.lost() < self.round_trips.len()
+    }
+
+    fn cause(&self) -> Option<OutageCause> {
+        let is_silent = self.lost() > 0 && !self.is_answered();
+        self.failure.or(is_silent.then_some(OutageCause::Silent))
+    }
+}
+
+/// The result of probing targets.
+#[derive(Debug)]
+pub struct TargetReport {
+    pub probes: ProbeReport,
+    /// The reason why probes failed, by position in the request. Stray losses have none.
+    pub failures: BTreeMap<usize, OutageCause>,
 }
 
 /// Sends pings and TCP handshakes. A clone can end its measurement.
@@ -78,7 +108,7 @@ impl TargetProber {
         &self,
         request: &ProbeRequest,
         targets: &[Option<&Target>],
-    ) -> Result<ProbeReport, TargetError> {
+    ) -> Result<TargetReport, TargetError> {
         let ipv6 = request.addresses.iter().any(IpAddr::is_ipv6);
         let outcomes = thread::scope(|scope| {
             let threads: Vec<_> = (0..)
@@ -100,15 +130,13 @@ impl TargetProber {
             heard_until_ns: Some(now_ns),
             ..ProbeReport::default()
         };
-        let mut failures = Vec::new();
+        let mut failures = BTreeMap::new();
+        let mut refusals = Vec::new();
         for (to, target, outcome) in outcomes {
-            if let Some(reason) = outcome.failure {
-                let lost = outcome
-                    .round_trips
-                    .iter()
-                    .map(|time| u32::from(time.is_none()));
-                report.refused += lost.sum::<u32>();
-                failures.push(format!("{}: {reason}", target.name));
+            failures.extend(outcome.cause().map(|cause| (to, cause)));
+            if let Some(reason) = &outcome.refusal {
+                report.refused += u32::try_from(outcome.lost()).unwrap_or(u32::MAX);
+                refusals.push(format!("{}: {reason}", target.name));
             }
             for (seq, time) in (0..).zip(outcome.round_trips) {
                 let nanos = time.and_then(|time| u64::try_from(time.as_nanos()).ok());
@@ -120,8 +148,11 @@ impl TargetProber {
                 });
             }
         }
-        report.first_refusal = (!failures.is_empty()).then(|| failures.join("; "));
-        Ok(report)
+        report.first_refusal = (!refusals.is_empty()).then(|| refusals.join("; "));
+        Ok(TargetReport {
+            probes: report,
+            failures,
+        })
     }
 
     fn probe(
@@ -132,9 +163,8 @@ impl TargetProber {
         ipv6: bool,
     ) -> Result<Outcome, TargetError> {
         // A resolver that fails is as much an outage as a target that does.
-        let addresses = match target.resolve(ipv6) {
-            Ok(addresses) => addresses,
-            Err(reason) => return Ok(Outcome::failed(request.probes, reason)),
+        let Some(addresses) = target.resolve(ipv6) else {
+            return Ok(Outcome::failed(request.probes, OutageCause::Unresolved));
         };
 
         let mut first_failure = None;
@@ -148,9 +178,7 @@ impl TargetProber {
                 None => self.ping(request, node, address),
             };
             match outcome {
-                Ok(outcome) if outcome.round_trips.iter().any(Option::is_some) => {
-                    return Ok(outcome);
-                }
+                Ok(outcome) if outcome.is_answered() => return Ok(outcome),
                 // This machine may lack the family of a further address.
                 failure => first_failure = first_failure.or(Some(failure)),
             }
@@ -210,8 +238,10 @@ fn outcome_of_pings(report: ProbeReport) -> Outcome {
             probe.rx_ns?.saturating_sub(probe.tx_ns),
         ))
     };
+    let is_unsent = report.refused > 0 && report.refused as usize == report.sent.len();
     Outcome {
         round_trips: report.sent.iter().map(round_trip).collect(),
-        failure: report.first_refusal,
+        failure: is_unsent.then_some(OutageCause::Unsent),
+        refusal: report.first_refusal,
     }
 }

@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use longhaul_core::child::bounded_command::{self, StdinSource};
+use longhaul_core::outage_cause::OutageCause;
 
 use super::{Outcome, TargetError};
 use crate::ProbeRequest;
@@ -22,12 +23,15 @@ pub(super) fn run(address: IpAddr, request: &ProbeRequest) -> Result<Outcome, Ta
     match ping(address, request.probes, interval, wait) {
         Ok(printed) => Ok(Outcome {
             round_trips: round_trips(&printed, request.probes),
-            failure: None,
+            ..Outcome::default()
         }),
         Err(reason) => {
             // A `ping` that works reports a missing route in the same way as its own failure.
             ping(Ipv4Addr::LOCALHOST.into(), 1, interval, wait).map_err(TargetError::NoPings)?;
-            Ok(Outcome::failed(request.probes, reason))
+            Ok(Outcome {
+                refusal: Some(reason),
+                ..Outcome::failed(request.probes, OutageCause::Unsent)
+            })
         }
     }
 }

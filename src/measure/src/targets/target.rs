@@ -1,8 +1,10 @@
 //! Parses the list of `--targets`, and resolves its names.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv6Addr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv6Addr};
 
+use longhaul_core::log::OrLog;
+use longhaul_core::name_lookup;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::topology::{NameError, NodeName};
 
@@ -118,11 +120,10 @@ impl Target {
 
     /// Returns the first addresses to try, which are at least one. They are sorted, as resolvers
     /// rotate them, and alternate between the families, unless `ipv6` leaves out IPv4.
-    pub(super) fn resolve(&self, ipv6: bool) -> Result<Vec<IpAddr>, String> {
-        let found = (self.host.as_str(), 0).to_socket_addrs();
+    pub(super) fn resolve(&self, ipv6: bool) -> Option<Vec<IpAddr>> {
+        let found = name_lookup::addresses(&self.host).or_log("cannot resolve a target")?;
         let (mut v4, v6): (BTreeSet<IpAddr>, BTreeSet<IpAddr>) = found
-            .map_err(|error| error.to_string())?
-            .map(|address| address.ip())
+            .into_iter()
             .filter(|address| !address.is_unspecified())
             .partition(IpAddr::is_ipv4);
         if ipv6 {
@@ -132,10 +133,8 @@ impl Target {
         let mut ranked: Vec<_> = (0..).zip(v4).chain((0..).zip(v6)).collect();
         ranked.sort_unstable();
         ranked.truncate(MAX_ADDRESSES);
-        if ranked.is_empty() {
-            return Err("the name has no suitable address".to_owned());
-        }
-        Ok(ranked.into_iter().map(|(_, address)| address).collect())
+        let addresses: Vec<IpAddr> = ranked.into_iter().map(|(_, address)| address).collect();
+        (!addresses.is_empty()).then_some(addresses)
     }
 }
 

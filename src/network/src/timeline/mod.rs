@@ -43,8 +43,8 @@ pub use time_offset::{LATEST, TimeOffsetError, parse_moment};
 pub use trace::{DelaySeries, TraceTarget, TraceViewError};
 #[doc(hidden)]
 pub use trace::{
-    PathFilter, SelectionError, TimeBound, TraceInput, TraceOptions, TraceSample, TraceScan,
-    TraceSelection,
+    LogError, LogScan, PathFilter, SelectionError, SkippedLines, TimeBound, TraceInput,
+    TraceOptions, TraceSample, TraceScan, TraceSelection, scan_logs,
 };
 pub use trace::{Trace, TraceEntry, is_trace, parse_trace, parse_trace_with};
 pub use trace_baseline::TraceBaseline;

@@ -7,15 +7,18 @@
 //! jitters are milliseconds. The header, a `# unit: us` line or the value itself can give another
 //! unit.
 
+mod bad_lines;
 mod collect;
 mod header;
 mod impairment_columns;
 mod input;
 mod line_parser;
 mod link_columns;
+mod log_files;
 mod median_sketch;
 mod medians;
 mod path_values;
+mod ping_logs;
 mod recording;
 mod scan;
 mod selection;
@@ -24,8 +27,10 @@ mod shared_links;
 mod to_timeline;
 mod views;
 
+pub use bad_lines::SkippedLines;
 pub use header::is_trace;
 pub use input::{TraceInput, TraceOptions};
+pub use log_files::{LogError, LogScan, scan_logs};
 pub(super) use path_values::{PathLine, PathValues};
 pub use scan::{TraceSample, TraceScan};
 pub use selection::{PathFilter, SelectionError, TimeBound, TraceSelection};

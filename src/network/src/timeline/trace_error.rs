@@ -113,6 +113,8 @@ pub enum TraceErrorKind {
          optionally jitter,loss,rate"
     )]
     NoHeader(&'static str),
+    #[error("the line is damaged")]
+    Damaged,
     #[error("the line has {found} fields, but the header has {wanted}")]
     Fields { found: usize, wanted: usize },
     #[error(transparent)]

@@ -143,6 +143,7 @@ impl TimelineOptions {
             target: self.target.as_ref(),
             has_given_base: self.base.is_some(),
             selection: self.selection.clone(),
+            skips_bad_lines: false,
         };
         if self.has_matrix_beside && table.is_some() && self.selection.is_given() {
             reader.note(&format!(

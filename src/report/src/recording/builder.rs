@@ -17,6 +17,13 @@ const MIN_SILENCE: Duration = Duration::from_secs(120);
 /// Time by which the clock of the recorder may be ahead.
 const MAX_CLOCK_ERROR: Duration = Duration::from_secs(900);
 
+/// A history, and the samples of each of its paths.
+#[derive(Debug)]
+pub struct Analysis {
+    pub history: History,
+    pub(super) samples: Vec<Vec<Sample>>,
+}
+
 /// Builds a [`History`] from samples in any order.
 #[derive(Debug, Default)]
 pub struct HistoryBuilder {
@@ -29,8 +36,19 @@ impl HistoryBuilder {
         path.push(sample.into());
     }
 
-    pub fn finish(mut self, scan: TraceScan) -> History {
-        let round_trips = self.remove_replies();
+    pub fn finish(self, scan: TraceScan) -> History {
+        self.analyse(scan, false).history
+    }
+
+    /// `has_round_trips` is true if all delays are halves of round trips, with their whole loss.
+    pub fn analyse(mut self, scan: TraceScan, has_round_trips: bool) -> Analysis {
+        let mut round_trips = self.remove_replies();
+        if has_round_trips {
+            round_trips.extend(self.paths.keys());
+            for sample in self.paths.values_mut().flatten() {
+                sample.loss = 1.0 - (1.0 - sample.loss).sqrt();
+            }
+        }
         let logs: Vec<PathLog> = std::mem::take(&mut self.paths)
             .into_iter()
             .map(|(ends, samples)| {
@@ -73,7 +91,10 @@ impl HistoryBuilder {
             findings.push(found);
         }
         history.incidents = incidents::combine(&history, &findings);
-        history
+        Analysis {
+            history,
+            samples: findings.into_iter().map(|found| found.samples).collect(),
+        }
     }
 
     /// Removes the paths from targets, which only answer probes. Returns the paths to them, whose
@@ -131,11 +152,16 @@ fn include_gaps_at_edges(logs: &[PathLog], history: &mut History, window: &Range
     }
 }
 
+/// Returns the time after a sample from which a recording at this `interval` has stopped.
+pub(super) fn longest_silence(interval: Duration) -> Duration {
+    MIN_SILENCE.max(interval.saturating_mul(MISSED_ROUNDS))
+}
+
 fn recency(logs: &[PathLog], last_sample: Duration, now: Duration) -> Recency {
     let newest = logs.iter().max_by_key(|log| (log.last(), log.len()));
     let interval = newest.map_or(Duration::ZERO, PathLog::next_interval);
 
-    if now.saturating_sub(last_sample) > MIN_SILENCE.max(interval.saturating_mul(MISSED_ROUNDS)) {
+    if now.saturating_sub(last_sample) > longest_silence(interval) {
         Recency::Stopped { last_sample }
     } else if last_sample.saturating_sub(now) > MAX_CLOCK_ERROR {
         Recency::Ahead { last_sample }

@@ -21,7 +21,10 @@ pub(super) fn clusters<'a>(
         all.extend(findings.iter().map(|&finding| (index, finding)));
     }
     // A finding that has ended must not hide one that goes on.
-    let class = |finding: &Finding| (finding.kind.class(), finding.state == IncidentState::Ended);
+    let class = |finding: &Finding| {
+        let has_ended = finding.state == IncidentState::Ended;
+        (finding.kind.class(), has_ended, finding.cause)
+    };
     all.sort_by_key(|(_, finding)| (class(finding), signature(finding, interval)));
 
     all.chunk_by(|a, b| class(&a.1) == class(&b.1))

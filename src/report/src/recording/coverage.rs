@@ -93,7 +93,7 @@ pub(super) fn gaps(samples: &[Sample], ends: &[u64], within: Range<u64>) -> Vec<
 }
 
 pub(super) fn outages(samples: &[Sample], ends: &[u64]) -> Vec<Period> {
-    let runs = runs(samples, ends, Sample::is_outage).into_iter();
+    let runs = runs(samples, ends, |sample| sample.is_outage).into_iter();
     runs.map(|run| period(run.start, run.end)).collect()
 }
 

@@ -10,7 +10,7 @@ use super::segments::{Segment, Series, representatives, resolution};
 use super::{IncidentKind, IncidentState};
 
 /// Rise above the normal level from which a path is wrong.
-const ALARMING_RISE: f64 = 0.1;
+pub(super) const ALARMING_RISE: f64 = 0.1;
 /// A change whose jump is a smaller share of it is a stair of a ramp.
 const STAIR_JUMP: f64 = 0.7;
 /// Number of samples that give the delay at one moment.

@@ -2,6 +2,7 @@
 
 use super::sample::{HOUR, nanos};
 use super::{DelayChange, IncidentKind, IncidentState, LossEpisode, Period};
+use longhaul_core::outage_cause::OutageCause;
 use longhaul_core::units::Probability;
 
 /// Time after which a change counts as normal, in nanoseconds.
@@ -9,13 +10,17 @@ pub(super) const NEW_NORMAL: u64 = 24 * HOUR;
 /// Loss that never becomes normal.
 const INTOLERABLE_LOSS: f64 = 0.1;
 
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Finding {
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Finding {
+    /// A loss leaves out the outages in the period, and a steady one also the episodes.
     pub kind: IncidentKind,
     pub period: Period,
     pub state: IncidentState,
     /// Shows that the path shares an incident of other paths, but neither proves nor measures it.
     pub is_weak: bool,
+    /// The finding is the background loss of the whole recording.
+    pub is_steady: bool,
+    pub cause: Option<OutageCause>,
 }
 
 impl Finding {
@@ -25,6 +30,8 @@ impl Finding {
             period,
             state: IncidentState::Ended,
             is_weak: false,
+            is_steady: false,
+            cause: None,
         }
     }
 

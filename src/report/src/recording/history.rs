@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::finding::Finding;
+use longhaul_core::outage_cause::OutageCause;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Delay, Probability};
 
@@ -83,6 +85,8 @@ pub struct PathHistory {
     pub worst_loss: Option<LossEpisode>,
     /// The largest significant change of delay. Noise has none.
     pub largest_change: Option<DelayChange>,
+    /// All significant changes of delay.
+    pub changes: Vec<DelayChange>,
 }
 
 /// Consecutive samples of a path, drawn as one column of its graph.
@@ -168,6 +172,12 @@ pub struct Incident {
     pub severity: f64,
     /// Indices into [`History::paths`], most affected first.
     pub paths: Vec<usize>,
+    /// The finding of each of the `paths`.
+    pub(crate) findings: Vec<Finding>,
+    /// The loss apart from episodes and outages, if those raise the mean of a steady loss.
+    pub steady_loss: Option<Probability>,
+    /// The reason for an outage of targets.
+    pub cause: Option<OutageCause>,
 }
 
 /// The state of an incident at the end of the history.

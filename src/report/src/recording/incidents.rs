@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::clusters::{Cluster, clusters};
 use super::finding::Finding;
-use super::sample::{median, to_delay};
+use super::sample::{Sample, mean_loss, median, to_delay, to_probability, within};
 use super::{History, Incident, IncidentKind, IncidentState, Period, Subject};
 
 pub(super) struct PathFindings {
@@ -17,6 +17,8 @@ pub(super) struct PathFindings {
     pub active: Period,
     /// Smallest detectable step, in milliseconds.
     pub resolution: f64,
+    /// In order of time. Those of a target are whole round trips.
+    pub samples: Vec<Sample>,
 }
 
 pub(super) fn combine(history: &History, paths: &[PathFindings]) -> Vec<Incident> {
@@ -25,7 +27,7 @@ pub(super) fn combine(history: &History, paths: &[PathFindings]) -> Vec<Incident
     let mut incidents: Vec<Incident> = clusters(paths.iter().map(|path| &path.findings), interval)
         .into_iter()
         .flat_map(|cluster| locator.explain(cluster))
-        .filter_map(|(subject, cluster)| incident(history, subject, &cluster))
+        .filter_map(|(subject, cluster)| incident(history, paths, subject, &cluster))
         .collect();
 
     let is_wrong = |incident: &Incident| incident.state == IncidentState::Wrong;
@@ -35,7 +37,12 @@ pub(super) fn combine(history: &History, paths: &[PathFindings]) -> Vec<Incident
 }
 
 /// Summarises a cluster by its median path. Returns `None` if all findings are weak.
-fn incident(history: &History, subject: Subject, cluster: &Cluster) -> Option<Incident> {
+fn incident(
+    history: &History,
+    found: &[PathFindings],
+    subject: Subject,
+    cluster: &Cluster,
+) -> Option<Incident> {
     let mut paths: Vec<usize> = cluster.keys().copied().collect();
     paths.sort_by(|a, b| cluster[b].severity().total_cmp(&cluster[a].severity()));
     let mut strong = paths.clone();
@@ -44,13 +51,11 @@ fn incident(history: &History, subject: Subject, cluster: &Cluster) -> Option<In
 
     // Round trips and single directions have no common median.
     let is_round_trip = strong.iter().all(|&path| history.paths[path].is_round_trip);
-    let mut strong: Vec<&Finding> = strong
-        .iter()
-        .filter(|&&path| history.paths[path].is_round_trip == is_round_trip)
-        .map(|path| &cluster[path])
-        .collect();
+    strong.retain(|&path| history.paths[path].is_round_trip == is_round_trip);
+    let measuring = strong;
+    let mut strong: Vec<&Finding> = measuring.iter().map(|path| &cluster[path]).collect();
     let middle = (strong.len() - 1) / 2;
-    let kind = strong[middle].kind;
+    let typical = *strong[middle];
 
     strong.sort_by(|a, b| b.size().total_cmp(&a.size()));
     let [low, high] = [strong[strong.len() - 1], strong[0]].map(|finding| finding.shift().abs());
@@ -60,14 +65,26 @@ fn incident(history: &History, subject: Subject, cluster: &Cluster) -> Option<In
     let end = strong[middle].period.end;
 
     let period = Period { start, end };
+    let mut kind = typical.kind;
+    let mut steady_loss = None;
+    if let IncidentKind::Loss { loss } = &mut kind {
+        let samples = measuring.iter().map(|&path| &found[path].samples);
+        let mean = median(samples.filter_map(|samples| mean_loss(within(samples, period))))?;
+        steady_loss = (typical.is_steady && mean > 1.5 * loss.as_f64()).then_some(*loss);
+        *loss = to_probability(mean);
+    }
+
     Some(Incident {
         kind,
+        steady_loss,
+        cause: typical.cause,
+        findings: paths.iter().map(|path| cluster[path]).collect(),
         is_round_trip,
         shift_range: (high > 1.5 * low).then(|| [low, high].map(to_delay)),
         subject,
         period: period.until(history.end),
         state,
-        severity: Finding::new(kind, period).severity() * (paths.len() as f64).powf(0.25),
+        severity: Finding::new(typical.kind, period).severity() * (paths.len() as f64).powf(0.25),
         paths,
     })
 }

@@ -14,16 +14,18 @@ const CHRONIC_LOSS: f64 = 0.0075;
 /// Loss that the search for bursts is most sensitive to.
 const BURST_LOSS: f64 = 0.04;
 /// Loss at which a sample may lose all its probes by chance.
-const HEAVY_LOSS: f64 = 0.25;
+pub(super) const HEAVY_LOSS: f64 = 0.25;
 /// Log-likelihood ratio that ends a burst, or lets it support those of other paths.
 const WEAK_EVIDENCE: f64 = 6.0;
 /// Number of probes that a burst would have lost since its last loss, from which it is over.
 const MISSING_LOSSES: f64 = 4.0;
+/// Number of missed samples from which a gap ends a burst.
+const PAUSE: u64 = 3;
 
-#[derive(Debug, Clone, Copy, Default)]
+/// Consecutive samples. The counts leave out outages, which are no evidence of partial loss.
+#[derive(Debug, Clone, Default)]
 struct Burst {
-    start: u64,
-    end: u64,
+    range: Range<usize>,
     samples: f64,
     lossy_samples: f64,
     loss_sum: f64,
@@ -31,22 +33,29 @@ struct Burst {
     probes: f64,
     /// Loss of the longer burst of which this one is a peak.
     surrounding: Option<f64>,
+    /// Too few samples follow to show that the burst is over.
+    is_open: bool,
 }
 
 impl Burst {
-    fn new(samples: &[Sample], ends: &[u64]) -> Self {
+    fn new(samples: &[Sample], range: Range<usize>) -> Self {
         let mut burst = Self {
-            start: samples[0].at,
-            end: ends[ends.len() - 1],
+            range: range.start..range.start,
             ..Self::default()
         };
-        for sample in samples.iter().filter(|sample| is_partial(sample)) {
-            burst.samples += 1.0;
-            burst.lossy_samples += f64::from(sample.loss > 0.0);
-            burst.loss_sum += f64::from(sample.loss);
-            burst.probes += f64::from(sample.probes);
-        }
+        burst.extend_to(samples, range.end);
         burst
+    }
+
+    fn extend_to(&mut self, samples: &[Sample], end: usize) {
+        let added = &samples[self.range.end..end.max(self.range.end)];
+        self.range.end += added.len();
+        for sample in added.iter().filter(|sample| is_partial(sample)) {
+            self.samples += 1.0;
+            self.lossy_samples += f64::from(sample.loss > 0.0);
+            self.loss_sum += f64::from(sample.loss);
+            self.probes += f64::from(sample.probes);
+        }
     }
 
     fn loss(&self) -> f64 {
@@ -67,22 +76,17 @@ impl Burst {
         probes * (loss * (loss / expected).ln() - loss + expected)
     }
 
-    /// Absorbs a later burst if the pause between the two is plausible at their rates of loss.
-    fn try_absorb(&mut self, later: &Self) -> bool {
-        let length = (self.end - self.start).max(1) as f64;
-        let pause = later.start.saturating_sub(self.end) as f64 * self.samples / length;
+    /// Absorbs a later burst if the lull between the two is plausible at their rates of loss.
+    fn try_absorb(&mut self, later: &Self, samples: &[Sample]) -> bool {
+        let lull = later.range.start.saturating_sub(self.range.end) as f64;
         let smaller = self.lossy_samples.min(later.lossy_samples);
         let is_continuation = self.surrounding.is_some() == later.surrounding.is_some()
-            && pause * self.lossy_samples / self.samples
+            && lull * self.lossy_samples / self.samples
                 < (2.0 * smaller).min(12.0 + smaller / 10.0)
-            && pause < self.samples.max(later.samples)
+            && lull < self.samples.max(later.samples)
             && (0.2..5.0).contains(&(self.loss() / later.loss()));
         if is_continuation {
-            self.end = self.end.max(later.end);
-            self.probes += later.probes + pause * self.probes / self.samples;
-            self.samples += later.samples + pause;
-            self.lossy_samples += later.lossy_samples;
-            self.loss_sum += later.loss_sum;
+            self.extend_to(samples, later.range.end);
         }
         is_continuation
     }
@@ -97,7 +101,25 @@ fn fewest_probes(loss: f64) -> f64 {
 }
 
 fn is_partial(sample: &Sample) -> bool {
-    sample.has_loss() && !sample.is_outage()
+    sample.has_loss() && !sample.is_outage
+}
+
+/// Splits the samples at the pauses of the recording.
+fn stretches(samples: &[Sample], ends: &[u64]) -> Vec<Range<usize>> {
+    let mut stretches: Vec<Range<usize>> = Vec::new();
+    let measured = (0..samples.len()).filter(|index| samples[*index].is_measured());
+    for index in measured {
+        let continues = |stretch: &Range<usize>| {
+            let last = stretch.end - 1;
+            let missed = samples[index].at.saturating_sub(ends[last]);
+            missed / PAUSE < ends[last] - samples[last].at
+        };
+        match stretches.last_mut() {
+            Some(stretch) if continues(stretch) => stretch.end = index + 1,
+            _ => stretches.push(index..index + 1),
+        }
+    }
+    stretches
 }
 
 #[derive(Debug, Default)]
@@ -123,48 +145,57 @@ impl LossLog {
             }
         }
 
-        for range in log.search(samples, STRAY_LOSS, BURST_LOSS) {
-            log.add_burst(&samples[range.clone()], &ends[range]);
+        let stretches = stretches(samples, ends);
+        for (index, stretch) in stretches.iter().enumerate() {
+            let mut bursts = log.bursts_in(samples, stretch.clone());
+            if index + 1 == stretches.len() {
+                log.mark_open_bursts(&mut bursts, samples.len());
+            }
+            log.bursts.append(&mut bursts);
         }
-        log.bursts
-            .sort_by_key(|burst| (burst.surrounding.is_some(), burst.start));
-        log.bursts
-            .dedup_by(|later, earlier| earlier.try_absorb(later));
-
-        log.prolong_open_bursts(samples, ends[ends.len() - 1]);
         log
     }
 
-    /// Lets a burst last until the `end` if too few samples follow to show that it is over.
-    fn prolong_open_bursts(&mut self, samples: &[Sample], end: u64) {
-        let assumed_probes = self.assumed_probes();
-        for burst in &mut self.bursts {
-            let probes = match burst.probes / burst.samples {
-                stated if stated > 0.0 => stated,
-                _ => assumed_probes,
-            };
-            let later = samples.len() - samples.partition_point(|sample| sample.at < burst.end);
-            if later as f64 * probes * burst.loss() < MISSING_LOSSES {
-                burst.end = end;
+    fn bursts_in(&self, samples: &[Sample], stretch: Range<usize>) -> Vec<Burst> {
+        let mut bursts = Vec::new();
+        let mut peaks = Vec::new();
+        for rough in self.search(samples, stretch, STRAY_LOSS, BURST_LOSS) {
+            let loss = Burst::new(samples, rough.clone()).loss();
+            // A search at the burst's own rate trims stray losses from its ends.
+            let trimmed = self.search(samples, rough.clone(), STRAY_LOSS, loss.max(BURST_LOSS));
+            bursts.extend(trimmed.into_iter().map(|range| Burst::new(samples, range)));
+
+            for range in self.search(samples, rough, loss, 6.0 * loss) {
+                let peak = Burst {
+                    surrounding: Some(loss),
+                    ..Burst::new(samples, range)
+                };
+                if peak.evidence(STRAY_LOSS, self.assumed_probes()) > WEAK_EVIDENCE {
+                    peaks.push(peak);
+                }
             }
         }
+
+        for list in [&mut bursts, &mut peaks] {
+            list.dedup_by(|later, earlier| earlier.try_absorb(later, samples));
+        }
+        // A peak that is a whole burst would be named twice.
+        peaks.retain(|peak| {
+            let same_start = bursts.binary_search_by_key(&peak.range.start, |own| own.range.start);
+            !same_start.is_ok_and(|index| bursts[index].range == peak.range)
+        });
+        bursts.append(&mut peaks);
+        bursts
     }
 
-    fn add_burst(&mut self, samples: &[Sample], ends: &[u64]) {
-        let loss = Burst::new(samples, ends).loss();
-        // A search at the burst's own rate trims stray losses from its ends.
-        for range in self.search(samples, STRAY_LOSS, loss.max(BURST_LOSS)) {
-            self.bursts
-                .push(Burst::new(&samples[range.clone()], &ends[range]));
-        }
-        for range in self.search(samples, loss, 6.0 * loss) {
-            let peak = Burst {
-                surrounding: Some(loss),
-                ..Burst::new(&samples[range.clone()], &ends[range])
+    fn mark_open_bursts(&self, bursts: &mut [Burst], samples: usize) {
+        for burst in bursts {
+            let probes = match burst.probes / burst.samples {
+                stated if stated > 0.0 => stated,
+                _ => self.assumed_probes(),
             };
-            if peak.evidence(STRAY_LOSS, self.assumed_probes()) > WEAK_EVIDENCE {
-                self.bursts.push(peak);
-            }
+            let later = samples - burst.range.end;
+            burst.is_open = later as f64 * probes * burst.loss() < MISSING_LOSSES;
         }
     }
 
@@ -172,15 +203,22 @@ impl LossLog {
         self.granularity.clamp(5.0, 100.0)
     }
 
-    /// Returns the ranges that the loss `high` explains better than `low`, by Page's CUSUM.
-    fn search(&self, samples: &[Sample], low: f64, high: f64) -> Vec<Range<usize>> {
+    /// Returns the parts of `range` that the loss `high` explains better than `low`, by Page's
+    /// CUSUM.
+    fn search(
+        &self,
+        samples: &[Sample],
+        range: Range<usize>,
+        low: f64,
+        high: f64,
+    ) -> Vec<Range<usize>> {
         let weight = (high / low).ln();
         let mut ranges = Vec::new();
         let mut open: Option<Range<usize>> = None;
         let mut score = 0.0;
         let mut best = 0.0;
-        for (index, sample) in samples.iter().enumerate() {
-            if sample.is_outage() && high >= HEAVY_LOSS {
+        for (index, sample) in range.clone().zip(&samples[range]) {
+            if sample.is_outage && high >= HEAVY_LOSS {
                 continue;
             }
             let probes = match sample.probes {
@@ -212,8 +250,9 @@ impl LossLog {
 
     pub(super) fn findings(
         &self,
+        samples: &[Sample],
+        ends: &[u64],
         buckets: &[Bucket],
-        whole: Period,
         needed_evidence: f64,
     ) -> Vec<Finding> {
         let probes = self.assumed_probes();
@@ -232,17 +271,23 @@ impl LossLog {
             ..Burst::default()
         };
         let mut findings = Vec::new();
+        let last_end = ends[ends.len() - 1];
         for burst in &self.bursts {
+            let start = samples[burst.range.start].at;
+            let end = if burst.is_open {
+                last_end
+            } else {
+                ends[burst.range.end - 1]
+            };
             let evidence = burst.evidence(STRAY_LOSS.max(1.25 * background), probes);
             // Probes of one sample are often lost together, which overstates the evidence.
-            let is_blip = burst.lossy_samples < 3.0
-                && burst.loss() < HEAVY_LOSS
-                && burst.end - burst.start < HOUR / 2;
+            let is_blip =
+                burst.lossy_samples < 3.0 && burst.loss() < HEAVY_LOSS && end - start < HOUR / 2;
             if evidence > WEAK_EVIDENCE {
                 let loss = to_probability(burst.loss());
                 findings.push(Finding {
                     is_weak: is_blip || evidence < needed_evidence,
-                    ..Finding::new(IncidentKind::Loss { loss }, period(burst.start, burst.end))
+                    ..Finding::new(IncidentKind::Loss { loss }, period(start, end))
                 });
             }
         }
@@ -253,7 +298,12 @@ impl LossLog {
                     .iter()
                     .all(|bucket| bucket.worst_loss.as_f64() < 1.0);
             let loss = to_probability(self.mean().filter(|_| is_only_loss).unwrap_or(background));
-            findings.push(Finding::new(IncidentKind::Loss { loss }, whole));
+            let whole = period(samples[0].at, last_end);
+            findings.retain(|finding| finding.period != whole);
+            findings.push(Finding {
+                is_steady: true,
+                ..Finding::new(IncidentKind::Loss { loss }, whole)
+            });
         }
         findings
     }

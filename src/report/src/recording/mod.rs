@@ -3,8 +3,9 @@
 //! [`HistoryBuilder`] collects the samples, in any order. Each path then yields `buckets` for its
 //! graph, and findings: of `delay`, from the `segments` between its `change_points`, of `loss`, and
 //! of the `coverage` of time. `incidents` names the place of each of the `clusters` of simultaneous
-//! findings.
+//! findings. `alarms` compares the incidents with those that an earlier check has reported.
 
+mod alarms;
 mod buckets;
 mod builder;
 mod change_points;
@@ -21,7 +22,9 @@ mod segments;
 #[cfg(test)]
 mod tests;
 
-pub use builder::HistoryBuilder;
+pub use alarms::AlarmState;
+pub(crate) use alarms::{Change, EndedAlarm, Trouble};
+pub use builder::{Analysis, HistoryBuilder};
 pub use history::{
     Bucket, DelayChange, DelaySpread, History, Incident, IncidentKind, IncidentState, LossEpisode,
     PathHistory, Period, Recency, Subject,

@@ -3,12 +3,18 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use longhaul_core::outage_cause::OutageCause;
+
 use super::coverage::{self, sample_ends, steady_intervals};
 use super::finding::Finding;
 use super::incidents::PathFindings;
 use super::loss::{LossLog, is_edge_of_outage, is_part_of_episode};
-use super::sample::{Sample, nanos, period, to_delay, to_probability};
-use super::{History, IncidentKind, IncidentState, PathHistory, Period, buckets, delay};
+use super::sample::{
+    Sample, mark_outages, mean_loss, nanos, period, to_delay, to_probability, within,
+};
+use super::{
+    History, IncidentKind, IncidentState, LossEpisode, PathHistory, Period, buckets, delay,
+};
 
 /// Number of intervals without a line that jitter does not explain.
 pub(super) const LATE: f64 = 1.6;
@@ -43,6 +49,7 @@ impl PathLog {
         // Rotated files may overlap.
         samples.sort_by_key(|sample| sample.at);
         samples.dedup_by(|later, earlier| later.at == earlier.at && later.has_values_of(earlier));
+        mark_outages(&mut samples);
 
         let outside: Vec<u64> = outside.iter().copied().map(nanos).collect();
         let (ends, starts_on_time) = sample_ends(&samples, &outside);
@@ -124,12 +131,14 @@ impl PathLog {
             loss: losses.mean().map(to_probability),
             worst_loss: None,
             largest_change: None,
+            changes: Vec::new(),
         };
         let mut found = PathFindings {
             findings: Vec::new(),
             interruptions: Vec::new(),
             active: period(self.first(), self.end),
             resolution: delays.resolution,
+            samples: Vec::new(),
         };
         if !history.is_measured {
             return (path, found);
@@ -145,7 +154,7 @@ impl PathLog {
 
         // Every sample is a chance for a false alarm (Bonferroni's correction).
         let needed_evidence = (history.samples as f64).ln() + 4.0;
-        let lossy = losses.findings(&path.buckets, found.active, needed_evidence);
+        let lossy = losses.findings(&self.samples, &ends, &path.buckets, needed_evidence);
         found.findings = self.with_outages(lossy, outages);
         found.findings.extend(delays.findings);
         let gaps = gaps.into_iter();
@@ -165,7 +174,8 @@ impl PathLog {
             };
         }
 
-        enter_extremes(&mut path, &found.findings, history.end);
+        found.samples = self.samples;
+        enter_extremes(&mut path, &found, history.end);
         (path, found)
     }
 
@@ -180,8 +190,21 @@ impl PathLog {
         losses.retain(|loss| !is_edge_of_outage(loss.period, &outages, one_round));
 
         let outages = outages.into_iter();
-        losses.extend(outages.map(|outage| Finding::new(IncidentKind::Outage, outage)));
+        losses.extend(outages.map(|outage| Finding {
+            cause: self.cause_of(outage),
+            ..Finding::new(IncidentKind::Outage, outage)
+        }));
         losses
+    }
+
+    /// Returns the present cause of an outage, or the first one if it has ended.
+    fn cause_of(&self, outage: Period) -> Option<OutageCause> {
+        let mut samples = within(&self.samples, outage).iter();
+        if nanos(outage.end) >= self.end {
+            samples.next_back()?.cause
+        } else {
+            samples.find_map(|sample| sample.cause)
+        }
     }
 
     /// Returns the time in which the path should have lines.
@@ -228,18 +251,27 @@ fn has_kind(findings: &[Finding], kind: IncidentKind) -> bool {
     findings.iter().any(|finding| finding.kind == kind)
 }
 
-/// Enters the worst loss and the largest change of delay, for the rankings of paths.
-fn enter_extremes(path: &mut PathHistory, findings: &[Finding], end: Duration) {
-    let clipped = findings.iter().map(|finding| Finding {
+/// Enters the worst loss and the changes of delay, for the rankings and graphs of paths.
+fn enter_extremes(path: &mut PathHistory, found: &PathFindings, end: Duration) {
+    let clip = |finding: &Finding| Finding {
         period: finding.period.until(end),
         ..*finding
+    };
+
+    let worst = (found.findings.iter())
+        .filter(|finding| finding.loss_episode().is_some())
+        .max_by(|a, b| clip(a).severity().total_cmp(&clip(b).severity()));
+    path.worst_loss = worst.and_then(|finding| {
+        Some(LossEpisode {
+            period: finding.period.until(end),
+            loss: to_probability(mean_loss(within(&found.samples, finding.period))?),
+        })
     });
 
-    path.worst_loss = clipped
-        .clone()
-        .filter(|finding| finding.loss_episode().is_some())
-        .max_by(|a, b| a.severity().total_cmp(&b.severity()))
-        .and_then(|finding| finding.loss_episode());
+    let clipped = found.findings.iter().map(clip);
+    path.changes = (clipped.clone())
+        .filter_map(|finding| finding.delay_change())
+        .collect();
     path.largest_change = clipped
         .max_by(|a, b| a.shift().abs().total_cmp(&b.shift().abs()))
         .and_then(|finding| finding.delay_change());

@@ -3,12 +3,15 @@
 
 use std::time::Duration;
 
+use longhaul_core::outage_cause::OutageCause;
 use longhaul_core::units::{Delay, Probability};
 use longhaul_network::timeline::TraceSample;
 
 use super::Period;
 
 pub(super) const HOUR: u64 = 3_600_000_000_000;
+/// Number of probes that a sample is taken to have if its file does not say.
+const USUAL_PROBES: f64 = 5.0;
 
 /// Missing values are NaN.
 #[derive(Debug, Clone, Copy)]
@@ -22,6 +25,9 @@ pub(super) struct Sample {
     pub probes: u32,
     /// The sample has values without probes of its own: it is the return half of round trips.
     pub is_reply: bool,
+    /// All probes were lost, and there are enough of them with those of the neighbours.
+    pub is_outage: bool,
+    pub cause: Option<OutageCause>,
 }
 
 impl Sample {
@@ -37,9 +43,15 @@ impl Sample {
         self.has_delay() || self.has_loss()
     }
 
-    /// One or two probes are all lost by chance too often to call that an outage.
-    pub(super) fn is_outage(&self) -> bool {
-        self.loss >= 1.0 && !matches!(self.probes, 1 | 2)
+    pub(super) fn is_all_lost(&self) -> bool {
+        self.loss >= 1.0
+    }
+
+    pub(super) fn probes_or_usual(&self) -> f64 {
+        match self.probes {
+            0 => USUAL_PROBES,
+            probes => f64::from(probes),
+        }
     }
 
     pub(super) fn has_values_of(&self, other: &Self) -> bool {
@@ -69,8 +81,41 @@ impl From<TraceSample> for Sample {
             loss: narrow(sample.loss.map(Probability::as_f64)),
             probes: sample.probes.unwrap_or(0),
             is_reply: sample.probes == Some(0) && sample.loss.is_some(),
+            is_outage: false,
+            cause: sample.cause,
         }
     }
+}
+
+/// Marks the outages among samples that are sorted by time. One or two probes are all lost by
+/// chance too often to call that an outage.
+pub(super) fn mark_outages(samples: &mut [Sample]) {
+    for run in samples.chunk_by_mut(|a, b| a.is_all_lost() && b.is_all_lost()) {
+        let probes: u64 = run.iter().map(|sample| u64::from(sample.probes)).sum();
+        for sample in run {
+            sample.is_outage = sample.is_all_lost() && !matches!(probes, 1 | 2);
+        }
+    }
+}
+
+/// Returns the samples, which are sorted by time, that were taken in `period`.
+pub(super) fn within(samples: &[Sample], period: Period) -> &[Sample] {
+    let [start, end] = [period.start, period.end]
+        .map(|edge| samples.partition_point(|sample| sample.at < nanos(edge)));
+    &samples[start..end.max(start)]
+}
+
+/// Returns the mean loss of the samples that state one.
+pub(super) fn mean_loss(samples: &[Sample]) -> Option<f64> {
+    let losses = samples.iter().filter(|sample| sample.has_loss());
+    let count = losses.clone().count();
+    let sum: f64 = losses.map(|sample| f64::from(sample.loss)).sum();
+    (count > 0).then(|| sum / count as f64)
+}
+
+pub(super) fn median_delay(samples: &[Sample]) -> Option<f64> {
+    let delays = samples.iter().filter(|sample| sample.has_delay());
+    median(delays.map(|sample| f64::from(sample.delay)))
 }
 
 #[allow(clippy::cast_possible_truncation)] // seven digits exceed the precision of a measurement

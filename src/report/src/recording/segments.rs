@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::change_points::SegmentCosts;
+use super::finding::NEW_NORMAL;
 use super::sample::{median, percentile};
 
 /// Width of the running median, and of the two sides that show whether a change is abrupt.
@@ -16,6 +17,8 @@ const EVIDENCE: f64 = 2.5;
 const ABRUPT: f64 = 6.0;
 /// Relative change that counts even if it is gradual. A daily cycle of 10 % stays below it.
 const GRADUAL: f64 = 0.25;
+/// The same between levels that are too long for a daily cycle.
+const LASTING: f64 = 0.2;
 /// Maximum number of samples that stand for a segment, which keeps merging linear in time.
 const MAX_SUMMARISED: usize = 256;
 /// Ratio of the standard deviation to the median absolute deviation of a normal distribution.
@@ -174,11 +177,19 @@ impl<'a> Series<'a> {
             .sum();
         let size = change / (resolution(base) * (1.0 + brevity * brevity) + 2.0 * variance.sqrt());
         let windows = (short.range.len() / WINDOW).max(1) as f64;
-        let gradual = change / (GRADUAL * base + ABRUPT * self.wander / windows.sqrt());
+        let gradual = if self.lasts_a_day(before) && self.lasts_a_day(after) {
+            change / (LASTING * base)
+        } else {
+            change / (GRADUAL * base + ABRUPT * self.wander / windows.sqrt())
+        };
 
         size.min(self.evidence(short, long.level))
             .min(self.abruptness(before, after).max(gradual))
             .abs()
+    }
+
+    fn lasts_a_day(&self, segment: &Segment) -> bool {
+        self.times[segment.range.end - 1] - self.times[segment.range.start] > NEW_NORMAL
     }
 
     /// Tests whether more samples of a segment are far from `other` than outliers explain.

@@ -1,8 +1,10 @@
 //! Tests with generated recordings: planted incidents are named, and healthy ones name nothing.
 
+mod alarm_loop;
 mod attribution;
 mod levels;
 mod present;
+mod recount;
 
 use std::collections::BTreeMap;
 use std::f64::consts::TAU;
@@ -127,6 +129,7 @@ impl Scenario {
                     loss: (!line.is_gap)
                         .then(|| to_probability(f64::from(lost) / f64::from(self.probes))),
                     probes: self.states_probes.then_some(self.probes),
+                    cause: None,
                 });
             }
         }

@@ -140,6 +140,7 @@ fn fold_simultaneous(mut lines: Vec<Highlight<'_>>, interval: Duration) -> Vec<H
         (
             incident.kind.class(),
             incident.state,
+            incident.cause,
             line.pattern.is_some(),
         )
     };

@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use longhaul_core::formats::{self, WithFormat};
+use longhaul_core::outage_cause::OutageCause;
 
 use super::sentences;
 use crate::recording::{History, Incident, IncidentKind, IncidentState, Recency};
@@ -33,6 +34,8 @@ struct IncidentEntry<'a> {
     during_ms: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     loss: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cause: Option<&'static str>,
     text: String,
 }
 
@@ -88,6 +91,7 @@ fn entry<'a>(history: &'a History, incident: &Incident) -> IncidentEntry<'a> {
         before_ms: delays.map(|[before, _]| before.as_millis_f64()),
         during_ms: delays.map(|[_, during]| during.as_millis_f64()),
         loss,
+        cause: incident.cause.map(OutageCause::keyword),
         text: sentences::incident(history, incident),
     }
 }

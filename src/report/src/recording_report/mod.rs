@@ -1,5 +1,6 @@
 //! Presents the [`History`] of a recording as a terminal summary, a page, JSON and a picture.
 
+mod changes;
 mod highlights;
 mod json;
 mod page;
@@ -15,6 +16,7 @@ use crate::plot::path_graphs;
 use crate::recording::History;
 use highlights::{Highlight, highlights};
 
+pub use changes::changes;
 pub use json::json;
 pub use page::{PAGE_START, page};
 

@@ -13,7 +13,7 @@ use crate::time_format::{TimeFormat, duration_text, time_of_day};
 /// Number of samples that a path needs before the absence of incidents means anything.
 const MIN_SAMPLES: u64 = 12;
 /// Maximum number of targets or places that one line names.
-const MAX_NAMED: usize = 4;
+pub(super) const MAX_NAMED: usize = 4;
 
 pub(super) fn period(history: &History) -> String {
     let period = TimeFormat::new(history).period(Period {
@@ -59,7 +59,8 @@ pub(super) fn no_incidents(history: &History) -> Option<String> {
             "Too few samples to tell whether a delay changed: {most} per path, and {MIN_SAMPLES} are needed."
         ),
         _ => {
-            "Nothing changed within this period: no significant loss or change of delay.".to_owned()
+            "Nothing changed within this period: no significant loss or change of the median delay."
+                .to_owned()
         }
     })
 }
@@ -140,7 +141,7 @@ fn few_targets(history: &History, incident: &Incident) -> Option<String> {
     ))
 }
 
-fn place(history: &History, incident: &Incident) -> String {
+pub(super) fn place(history: &History, incident: &Incident) -> String {
     if let Some(targets) = few_targets(history, incident) {
         return targets;
     }
@@ -215,7 +216,20 @@ fn event(incident: &Incident, has_levels: bool) -> String {
 
 /// Describes an incident as "place: change, time".
 pub(super) fn incident(history: &History, incident: &Incident) -> String {
-    let times = TimeFormat::new(history);
+    incident_in(history, incident, TimeFormat::new(history))
+}
+
+/// Like [`incident`], with the given format of times.
+pub(super) fn incident_in(history: &History, incident: &Incident, times: TimeFormat) -> String {
+    let text = place_change_and_time(history, incident, times);
+    match (incident.cause, incident.steady_loss) {
+        (Some(cause), _) => format!("{text}: {}", cause.description()),
+        (_, Some(loss)) => format!("{text}; {} outside the other incidents", loss_text(loss)),
+        (None, None) => text,
+    }
+}
+
+fn place_change_and_time(history: &History, incident: &Incident, times: TimeFormat) -> String {
     let place = place(history, incident);
     let event = event(incident, true);
     let period = incident.period;

@@ -22,6 +22,7 @@ fn sample(round: u64, millis: u64) -> TraceSample {
         max: None,
         loss: Some(Probability::ZERO),
         probes: Some(20),
+        cause: None,
     }
 }
 
@@ -196,6 +197,26 @@ fn spike_is_clipped_and_marked() {
         "{svg}"
     );
     assert!(!shapes(&svg, "clipped").is_empty());
+}
+
+#[test]
+fn brief_peak_does_not_flatten_another_incident() {
+    let delay = |round, other| match round {
+        300..304 => 1_500,
+        1_440.. => other,
+        _ => 20,
+    };
+    let graph = |other| {
+        let samples = (0..2_016).map(|round| sample(round, delay(round, other)));
+        picture(&history(2, samples), "Delay", "day")
+    };
+
+    let both = graph(40);
+    assert!(
+        both.contains(">50 ms<") && both.contains("peak 1500 ms"),
+        "{both}"
+    );
+    assert!(!graph(20).contains("clipped"));
 }
 
 #[test]

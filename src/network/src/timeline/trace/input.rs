@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead, Cursor, Seek};
 
+use super::bad_lines::BadLines;
 use super::line_parser::{ParsedLine, TraceReader};
 use super::recording::Recording;
 use super::{TraceSelection, TraceTarget};
@@ -32,6 +33,8 @@ pub struct TraceOptions<'a> {
     /// True if a base is given outside the file, so that names may be those of regions.
     pub has_given_base: bool,
     pub selection: TraceSelection,
+    /// A few invalid lines are left out, instead of failing the whole file.
+    pub skips_bad_lines: bool,
 }
 
 /// The properties of a whole file, regardless of any selection.
@@ -44,11 +47,13 @@ pub(super) struct TraceSummary {
     pub(super) gap_notes: Vec<String>,
     /// The lines with an empty cell for a rate.
     pub(super) empty_rates: BTreeSet<u64>,
+    pub(super) bad_lines: BadLines,
 }
 
 impl TraceSummary {
-    pub(super) fn new(reader: TraceReader<'_>, header: &Row) -> Self {
+    pub(super) fn new(reader: TraceReader<'_>, header: &Row, bad_lines: BadLines) -> Self {
         Self {
+            bad_lines,
             notes: reader.remarks(header),
             gap_notes: reader.gap_notes(header),
             has_round_trips: reader.has_round_trips,
@@ -66,19 +71,7 @@ impl<'a> TraceInput<'a> {
 
     /// Returns `None` unless the file can be read line by line, as longhaul's own recordings can.
     pub fn from_recording(reader: impl BufRead + Seek + 'a) -> Option<Self> {
-        Recording::detect(reader).map(Self::Recording)
-    }
-
-    /// Joins inputs, each with its name. Fails with the name of one that is no recording.
-    pub fn join(parts: Vec<(String, Self)>) -> Result<Self, String> {
-        let mut recordings = Vec::new();
-        for (name, part) in parts {
-            match part {
-                Self::Recording(recording) => recordings.push((name, recording)),
-                Self::Table(_) => return Err(name),
-            }
-        }
-        Ok(Self::Recording(Recording::join(recordings)))
+        Recording::detect(reader, false).map(Self::Recording)
     }
 
     /// Returns `true` if the input has times, and values of paths or nodes.
@@ -105,13 +98,14 @@ impl<'a> TraceInput<'a> {
             return Err(TraceError::in_file(options.file, TraceErrorKind::Empty));
         };
         let mut reader = TraceReader::new(&sheet, &header, options)?;
+        let mut bad_lines = BadLines::new(options.skips_bad_lines);
         // Concatenated files repeat their header.
         for row in rows.filter(|row| !row.cells().eq(header.cells())) {
-            let is_selected = each(reader.line(&row)?)?;
-            reader.finish_line(is_selected);
+            let outcome = reader.line(&row).and_then(&mut *each);
+            reader.finish_line(bad_lines.check(row.line, outcome)?);
         }
         reader.check_last_notes()?;
-        Ok(TraceSummary::new(reader, &header))
+        Ok(TraceSummary::new(reader, &header, bad_lines.finish()?))
     }
 }
 

@@ -22,6 +22,7 @@ use super::link_columns::{CellError, LinkColumns};
 use super::path_values::is_gap;
 use super::{LinkTraceLine, NodeEntry, PathLine, PathValues, TraceLine, TraceOptions, TraceTarget};
 use crate::intended::{LinkState, PathRule, RateOrNone};
+use longhaul_core::outage_cause::OutageCause;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{self, DeclaredUnit, DelayUnit, Span};
 use longhaul_formats::internal::unused_columns;
@@ -44,6 +45,7 @@ pub(super) struct ParsedLine {
     pub(super) ends: [NodeIndex; 2],
     pub(super) spread: SampleSpread,
     pub(super) is_round_trip: bool,
+    pub(super) cause: Option<OutageCause>,
 }
 
 /// Parser state for a trace file.
@@ -74,6 +76,8 @@ pub(super) struct TraceReader<'s> {
     ends: [NodeIndex; 2],
     /// The latest time of a recording, which all lines of one measurement share.
     latest_time: Option<(String, Timestamp)>,
+    /// The cause of an outage that a comment states for the next line.
+    cause: Option<OutageCause>,
     pub(super) has_round_trips: bool,
     is_jitter_deviation: bool,
     /// The first line and the number of the missing samples, by column.
@@ -125,6 +129,7 @@ impl<'s> TraceReader<'s> {
             invalid_spread: None,
             ends: [0; 2],
             latest_time: None,
+            cause: None,
             has_round_trips: round_trips.is_some() || rtt.is_some(),
             is_jitter_deviation: jitter
                 .is_some_and(|text| !text.contains("jitter") && !text.contains("varia")),
@@ -213,9 +218,13 @@ impl<'s> TraceReader<'s> {
                 self.start = Some((value.to_owned(), Timestamp::parse(value, None)?));
             }
             Some((DirectiveKey::Base, value)) => self.base = Some(value.to_owned()),
-            _ => {}
+            _ => self.note_cause(&note.text),
         }
         Ok(())
+    }
+
+    pub(super) fn note_cause(&mut self, comment: &str) {
+        self.cause = OutageCause::from_comment(comment);
     }
 
     pub(super) fn line(&mut self, row: &Row) -> Result<ParsedLine, TraceError> {
@@ -233,6 +242,7 @@ impl<'s> TraceReader<'s> {
             ends: self.ends,
             spread: self.spread(row),
             is_round_trip: self.has_round_trips,
+            cause: self.cause.take(),
         })
     }
 

@@ -3,18 +3,20 @@
 //! Any line of a table can change the meaning of all others, as a caption or a decimal comma does.
 //! A first pass therefore checks that the file has no such line.
 
+use std::collections::BTreeSet;
 use std::io::{self, BufRead, Read, Seek};
 
+use super::bad_lines::{BadLines, are_few};
 use super::header::is_neutral;
 use super::input::{LineHandler, TraceOptions, TraceSummary};
-use super::line_parser::TraceReader;
+use super::line_parser::{ParsedLine, TraceReader};
 use crate::timeline::timestamp::Timestamp;
 use crate::timeline::trace_error::{TraceError, TraceErrorKind};
 use longhaul_sheet::{Row, Sheet, SheetErrorKind, SheetNote, trimmed};
 
 const SHORT_HEADER: &str = "time,from,to,delay_ms,loss";
 const SHORT_WIDTH: usize = 5;
-const FULL_HEADER: &str = "time,from,to,delay_ms,loss,min_ms,max_ms,probes";
+pub(super) const FULL_HEADER: &str = "time,from,to,delay_ms,loss,min_ms,max_ms,probes";
 const FULL_WIDTH: usize = 8;
 
 /// A line that shows the table parser the number format of recordings.
@@ -34,6 +36,8 @@ struct RecordedFile<'a> {
     reader: Box<dyn BufRead + 'a>,
     /// The number of a last line that is cut off.
     torn_line: Option<u64>,
+    /// The numbers of the lines that are no rows at all, as a crash may leave them.
+    damaged_lines: BTreeSet<u64>,
 }
 
 impl<'a> Recording<'a> {
@@ -50,46 +54,71 @@ impl<'a> Recording<'a> {
     }
 
     /// Returns `None` if the file is anything else, or cannot be read.
-    pub(super) fn detect(mut reader: impl BufRead + Seek + 'a) -> Option<Self> {
+    pub(super) fn detect(
+        mut reader: impl BufRead + Seek + 'a,
+        tolerates_damage: bool,
+    ) -> Option<Self> {
         let mut bytes = Vec::new();
         let mut previous = Vec::new();
         let mut neutral_comment = String::new();
         let mut width = None;
         let mut length = 0;
         let mut torn_line = None;
-        for number in 1..u64::MAX {
+        let mut damaged_lines = BTreeSet::new();
+        let mut number = 0;
+        let mut is_last = false;
+
+        while !is_last {
+            number += 1;
             bytes.clear();
             let mut limited = reader.by_ref().take(MAX_LINE_BYTES);
             limited.read_until(b'\n', &mut bytes).ok()?;
-            if limited.limit() == 0 {
+            let is_too_long = limited.limit() == 0;
+            let may_skip = tolerates_damage && width.is_some();
+            if is_too_long && !may_skip {
                 return None;
             }
-            let is_last = !bytes.ends_with(b"\n");
+
+            let is_cut = !bytes.ends_with(b"\n");
+            is_last = is_cut && !is_too_long;
             if is_last && is_torn(&bytes, &previous, width?) {
                 torn_line = Some(number);
                 break;
             }
             length += bytes.len() as u64;
-            let line = content(str::from_utf8(&bytes).ok()?);
-            if line.starts_with('#') {
-                if line != neutral_comment && !is_neutral_comment(line) {
-                    return None;
-                }
-                line.clone_into(&mut neutral_comment);
-            } else if width.is_some() && is_plain_row(line) {
-                std::mem::swap(&mut bytes, &mut previous);
-            } else if !line.is_empty() {
-                width = Some(header_width(line)?);
+            if is_cut && is_too_long {
+                length += reader.skip_until(b'\n').ok()? as u64;
             }
-            if is_last {
-                break;
+
+            let line = str::from_utf8(&bytes).ok().map(content);
+            match line.filter(|_| !is_too_long) {
+                Some("") => {}
+                Some(line) if line.starts_with('#') && !line.contains('\0') => {
+                    if line != neutral_comment && !is_neutral_comment(line) {
+                        return None;
+                    }
+                    line.clone_into(&mut neutral_comment);
+                }
+                Some(line) if width.is_some() && is_plain_row(line) => {
+                    std::mem::swap(&mut bytes, &mut previous);
+                }
+                Some(line) if header_width(line).is_some() => width = header_width(line),
+                line if may_skip && line.is_none_or(is_debris) => {
+                    damaged_lines.insert(number);
+                }
+                _ => return None,
             }
         }
+        if !are_few(damaged_lines.len() as u64, number) {
+            return None;
+        }
+
         reader.rewind().ok()?;
         let file = RecordedFile {
             name: None,
             reader: Box::new(reader.take(length)),
             torn_line,
+            damaged_lines,
         };
         Some(Self { files: vec![file] })
     }
@@ -104,15 +133,22 @@ impl<'a> Recording<'a> {
         let mut parser = TraceReader::new(&sheet, &header, options)?;
         let mut notes = Vec::new();
 
+        let mut bad_lines = BadLines::new(options.skips_bad_lines);
+
         for file in &mut self.files {
-            let outcome = file.read(options.file, &mut parser, each);
-            outcome.map_err(|error| match &file.name {
-                Some(name) if error.line > 0 => TraceError {
-                    file: name.clone(),
-                    ..error
-                },
-                _ => error,
-            })?;
+            let is_flawless = bad_lines.first.is_none();
+            let outcome = file.read(options.file, &mut parser, &mut bad_lines, each);
+            let place = |error: &mut TraceError| match &file.name {
+                Some(name) if error.line > 0 => error.file.clone_from(name),
+                _ => {}
+            };
+            if let Err(mut error) = outcome {
+                place(&mut error);
+                return Err(error);
+            }
+            if is_flawless && let Some(error) = &mut bad_lines.first {
+                place(error);
+            }
 
             if let Some(line) = file.torn_line {
                 let place =
@@ -123,7 +159,7 @@ impl<'a> Recording<'a> {
             }
         }
 
-        let mut summary = TraceSummary::new(parser, &header);
+        let mut summary = TraceSummary::new(parser, &header, bad_lines.finish()?);
         summary.notes.extend(notes);
         Ok(summary)
     }
@@ -134,31 +170,45 @@ impl RecordedFile<'_> {
         &mut self,
         file: &str,
         parser: &mut TraceReader<'_>,
+        bad_lines: &mut BadLines,
         each: &mut LineHandler<'_>,
     ) -> Result<(), TraceError> {
         let mut text = String::new();
-        let mut number = 0;
         let mut width = SHORT_WIDTH;
-        while self.next_line(file, &mut text)? {
-            number += 1;
-            let line = content(&text);
-            if let Some(usual) = parser.recorded_line(number, line, width == FULL_WIDTH) {
-                parser.finish_line(each(usual)?);
-            } else if let Some(next) = header_width(line) {
-                width = next;
-            } else if !line.is_empty() && !line.starts_with('#') {
-                let row = Row::from_unquoted(number, line, width);
-                // Only the cells after the delay are optional.
-                if !(SHORT_WIDTH - 1..=width).contains(&row.len()) {
-                    let problem = TraceErrorKind::Fields {
-                        found: row.len(),
-                        wanted: width,
-                    };
-                    return Err(TraceError::at_line(file, number, problem));
-                }
-                let is_selected = each(parser.line(&row)?)?;
-                parser.finish_line(is_selected);
+        for number in 1..u64::MAX {
+            if self.damaged_lines.contains(&number) {
+                let skipped = self.reader.skip_until(b'\n');
+                skipped.map_err(|error| read_error(file, error))?;
+                let error = TraceError::at_line(file, number, TraceErrorKind::Damaged);
+                bad_lines.check(number, Err(error))?;
+                continue;
             }
+            if !self.next_line(file, &mut text)? {
+                break;
+            }
+
+            let line = content(&text);
+            let parsed =
+                if let Some(usual) = parser.recorded_line(number, line, width == FULL_WIDTH) {
+                    Ok(usual)
+                } else if let Some(next) = header_width(line) {
+                    width = next;
+                    continue;
+                } else if let Some(comment) = line.strip_prefix('#') {
+                    parser.note_cause(comment.trim());
+                    continue;
+                } else if line.is_empty() {
+                    continue;
+                } else {
+                    unusual_line(
+                        file,
+                        parser,
+                        &Row::from_unquoted(number, line, width),
+                        width,
+                    )
+                };
+            let outcome = parsed.and_then(&mut *each);
+            parser.finish_line(bad_lines.check(number, outcome)?);
         }
         Ok(())
     }
@@ -166,11 +216,30 @@ impl RecordedFile<'_> {
     /// Replaces `text` with the next line. Returns `false` at the end.
     fn next_line(&mut self, file: &str, text: &mut String) -> Result<bool, TraceError> {
         text.clear();
-        let count = self.reader.read_line(text).map_err(|error: io::Error| {
-            TraceError::in_file(file, SheetErrorKind::Text(error.into()))
-        })?;
-        Ok(count > 0)
+        let count = self.reader.read_line(text);
+        Ok(count.map_err(|error| read_error(file, error))? > 0)
     }
+}
+
+fn read_error(file: &str, error: io::Error) -> TraceError {
+    TraceError::in_file(file, SheetErrorKind::Text(error.into()))
+}
+
+fn unusual_line(
+    file: &str,
+    parser: &mut TraceReader<'_>,
+    row: &Row,
+    width: usize,
+) -> Result<ParsedLine, TraceError> {
+    // Only the cells after the delay are optional.
+    if !(SHORT_WIDTH - 1..=width).contains(&row.len()) {
+        let problem = TraceErrorKind::Fields {
+            found: row.len(),
+            wanted: width,
+        };
+        return Err(TraceError::at_line(file, row.line, problem));
+    }
+    parser.line(row)
 }
 
 fn content(line: &str) -> &str {
@@ -203,6 +272,15 @@ fn is_plain_row(line: &str) -> bool {
             .skip(1)
             .any(|cell| !trimmed(cell).is_empty())
         && !line.bytes().any(|byte| matches!(byte, b'"' | b'\r' | 0))
+}
+
+/// Returns `true` for a line that the parser of tables could not read either.
+fn is_debris(line: &str) -> bool {
+    line.contains('\0')
+        || line.contains(char::is_alphanumeric)
+            && !line.contains(['"', '\r'])
+            && !is_plain_row(line.trim_start())
+            && !line.contains("time,")
 }
 
 /// Returns `true` if the `last` line, which has no line break, is the start of a recorded one. A

@@ -9,6 +9,7 @@ use super::line_parser::SampleSpread;
 use super::selector::Selector;
 use super::{PathLine, SelectionError, TraceLine};
 use crate::timeline::trace_error::TraceError;
+use longhaul_core::outage_cause::OutageCause;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Probability};
 
@@ -28,6 +29,8 @@ pub struct TraceSample {
     pub max: Option<Delay>,
     pub loss: Option<Probability>,
     pub probes: Option<u32>,
+    /// The reason why all probes were lost, if the recording has one.
+    pub cause: Option<OutageCause>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -93,6 +96,7 @@ impl SampledNodes {
             max: spread.max,
             loss: line.values.loss,
             probes: spread.probes,
+            cause: None,
         }
     }
 }
@@ -168,7 +172,10 @@ impl TraceInput<'_> {
             if selector.since == Some(time) && line.values.delay.is_some() {
                 set_at_start.insert(parsed.ends);
             }
-            each(nodes.sample(time, parsed.ends, line, parsed.spread));
+            each(TraceSample {
+                cause: parsed.cause,
+                ..nodes.sample(time, parsed.ends, line, parsed.spread)
+            });
             Ok(true)
         })?;
         selector.finish(&mut summary)?;

@@ -15,6 +15,8 @@ pub(super) const COLUMNS: usize = 760;
 const HEADROOM: f64 = 2.0;
 /// Smallest range of the scale relative to its bottom, so that noise stays flat.
 const MIN_RANGE: f64 = 0.1;
+/// Height of the scale below its headroom, in multiples of the smallest notable change.
+const MAX_CHANGES_PER_SCALE: f64 = 4.0;
 /// With fewer buckets than this, none counts as a spike.
 const MIN_BUCKETS_FOR_CLIPPING: usize = 5;
 
@@ -145,9 +147,7 @@ pub(super) fn scale(history: &History, path: &PathHistory) -> Range<f64> {
     let medians = sorted_medians(&path.buckets);
     let mut top = all.max.as_millis_f64();
     if history.is_measured && medians.len() >= MIN_BUCKETS_FOR_CLIPPING {
-        let normal = nearest_rank(&medians[..medians.len() - 1], 98);
-        let changed = path.largest_change.map(|change| change.after);
-        let highest = normal.max(changed).unwrap_or_default().as_millis_f64();
+        let highest = highest_level(path, &medians, bottom);
         top = top.min(bottom + HEADROOM * (highest - bottom).max(MIN_RANGE * bottom));
     }
 
@@ -157,4 +157,29 @@ pub(super) fn scale(history: &History, path: &PathHistory) -> Range<f64> {
     } else {
         0.0..1.0
     }
+}
+
+/// Returns the highest delay that the scale must include, in milliseconds. That is the level of
+/// every change, unless a brief one would flatten the others.
+fn highest_level(path: &PathHistory, sorted_medians: &[Delay], bottom: f64) -> f64 {
+    let without_peak = &sorted_medians[..sorted_medians.len() - 1];
+    let [frequent, usual] = [90, 98].map(|percent| {
+        let level = nearest_rank(without_peak, percent);
+        level.unwrap_or_default().as_millis_f64()
+    });
+
+    let mut highest = usual;
+    let mut legible = f64::INFINITY;
+    for change in &path.changes {
+        let [low, high] = [
+            change.before.min(change.after),
+            change.before.max(change.after),
+        ]
+        .map(Delay::as_millis_f64);
+        highest = highest.max(change.after.as_millis_f64());
+        if high - low >= MIN_RANGE * low {
+            legible = legible.min(high.max(bottom + MAX_CHANGES_PER_SCALE * (high - low)));
+        }
+    }
+    highest.min(legible).max(frequent)
 }

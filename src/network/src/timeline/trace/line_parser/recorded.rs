@@ -126,6 +126,7 @@ impl TraceReader<'_> {
             ends: [from, to],
             spread,
             is_round_trip: false,
+            cause: self.cause.take(),
         })
     }
 

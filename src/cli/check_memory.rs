@@ -1,0 +1,129 @@
+//! The state that `report --check --changes` keeps between its runs.
+
+use std::collections::BTreeSet;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use longhaul_console::output;
+use longhaul_core::message::Message;
+use longhaul_core::storage::run_memory::{MemoryError, RunMemory};
+use longhaul_report::recording::{AlarmState, Analysis};
+use longhaul_report::recording_report;
+
+/// The time for which a run waits for the one before it.
+const OVERLAP_TIMEOUT: Duration = Duration::from_secs(120);
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct CheckState {
+    alarms: AlarmState,
+    skipped_lines: u64,
+}
+
+pub(super) struct CheckMemory {
+    memory: Option<RunMemory>,
+    state: CheckState,
+}
+
+impl CheckMemory {
+    /// Opens the state of the checks of these files and `paths`, before and after any rotation.
+    pub(super) fn open(files: &[PathBuf], paths: &str) -> Self {
+        let subject = format!("{}{paths}", recording_names(files).join("\n"));
+        let memory = RunMemory::open("report", &subject, OVERLAP_TIMEOUT);
+        let memory = memory.inspect_err(warn_of_repetition).ok();
+        Self {
+            state: memory.as_ref().map(RunMemory::read).unwrap_or_default(),
+            memory,
+        }
+    }
+
+    /// Records the number of invalid lines. Returns `true` if it has grown.
+    pub(super) fn count_skipped(&mut self, lines: u64) -> bool {
+        std::mem::replace(&mut self.state.skipped_lines, lines) < lines
+    }
+
+    /// Prints the changes, and only then remembers them.
+    pub(super) fn report_changes(
+        mut self,
+        analysis: &Analysis,
+        name: &str,
+        out: &mut dyn Write,
+    ) -> io::Result<()> {
+        let messages = recording_report::changes(analysis, &mut self.state.alarms, name);
+        // Good news must pass the quiet level of `--check` too.
+        output::summarize(out, false, messages)?;
+        out.flush()?;
+
+        if let Some(Err(error)) = self.memory.map(|memory| memory.save(&self.state)) {
+            warn_of_repetition(&error);
+        }
+        Ok(())
+    }
+}
+
+fn warn_of_repetition(error: &MemoryError) {
+    let warning = format!("every run reports all incidents again: {error}");
+    output::eprint([Message::warning(warning)]);
+}
+
+/// Returns the absolute paths that the files had before their rotation.
+fn recording_names(files: &[PathBuf]) -> Vec<String> {
+    let names: BTreeSet<String> = files.iter().map(|file| unrotated(file)).collect();
+    let is_rotated = |name: &String| {
+        let mut others = names.iter().filter(|other| *other != name);
+        others.any(|other| name.starts_with(other.as_str()))
+    };
+    let current = names.iter().filter(|name| !is_rotated(name));
+    current.cloned().collect()
+}
+
+fn unrotated(file: &Path) -> String {
+    let file = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
+    let folder = file.parent().and_then(|folder| folder.canonicalize().ok());
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    let name = name.strip_suffix(".gz").unwrap_or(&name);
+
+    // Only a number after an extension is that of a rotation; `ping-10.0.0.1` keeps its own.
+    let stem = name.trim_end_matches(|c: char| c.is_ascii_digit() || ".-_".contains(c));
+    let is_extension = |end: &str| end.chars().all(|c| c.is_ascii_alphabetic());
+    let has_extension = stem
+        .rsplit_once('.')
+        .is_some_and(|(_, end)| is_extension(end));
+    let name = if has_extension { stem } else { name };
+    folder.unwrap_or_default().join(name).display().to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(files: &str) -> Vec<String> {
+        recording_names(&files.split(' ').map(PathBuf::from).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn rotation_keeps_the_name_of_a_recording() {
+        for files in [
+            "./day.csv",
+            "day.csv.1",
+            "day.csv day.csv.1 day.csv.2.gz",
+            "day.csv-20270104.gz day.csv-2027-01-11",
+        ] {
+            assert_eq!(names(files), names("day.csv"), "{files}");
+        }
+        assert_eq!(names("day day.1 day.2.gz"), names("day"));
+    }
+
+    #[test]
+    fn numbered_recordings_differ() {
+        for [a, b] in [
+            ["site1.csv", "site2.csv"],
+            ["ping-10.0.0.1", "ping-10.0.0.2"],
+            ["a.csv", "a.csv b.csv"],
+        ] {
+            assert_ne!(names(a), names(b));
+        }
+    }
+}

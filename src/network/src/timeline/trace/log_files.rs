@@ -1,0 +1,294 @@
+//! Reads the files of a report: recordings, other tables of measurements, or logs of `ping -D`.
+
+use std::io::{self, BufRead, BufReader, Read};
+use std::path::{Path, PathBuf};
+
+use super::bad_lines::SkippedLines;
+use super::input::{TraceInput, TraceOptions, TraceSummary};
+use super::ping_logs::PingLogReader;
+use super::recording::Recording;
+use super::{TraceSample, TraceScan, TraceSelection, TraceTarget};
+use crate::timeline::trace_error::{TraceError, TraceErrorKind};
+use longhaul_core::limited_reader::MAX_FILE_BYTES;
+use longhaul_core::sanitize::shown_path;
+use longhaul_core::text_decoding::{self, TextDecodeError};
+use longhaul_core::topology::NodeName;
+use longhaul_formats::internal::{
+    RereadableFile, SheetChoice, TooManyProbes, is_ping_log, open_rereadable, read_matrix_file,
+    read_table_file,
+};
+use longhaul_formats::{ReadError, RttSplit};
+
+/// The ends of a path that neither the file nor the selection names.
+pub(super) const DEFAULT_ENDS: [&str; 2] = ["here", "target"];
+/// Number of bytes without a NUL that show a file to be text in an 8-bit encoding.
+const TEXT_START: usize = 256;
+
+#[derive(Debug, thiserror::Error)]
+pub enum LogError {
+    #[error(
+        "{0} is not a recording; expected the columns time,rtt or time,from,to,delay, or the \
+         output of `ping -D`. `longhaul measure --append FILE` makes one"
+    )]
+    NoLog(String),
+    #[error("{0} has no samples yet; add some with `longhaul measure --append FILE`")]
+    Empty(String),
+    #[error(
+        "{file} is damaged, or has other columns than {other}; leave it out, or report it alone"
+    )]
+    Mixed { file: String, other: String },
+    #[error("the replies in {0} have no times; record with `ping -D`")]
+    Untimed(String),
+    #[error("{0} is damaged ({1}); leave it out")]
+    Damaged(String, io::Error),
+    #[error("{0}: {1}")]
+    Text(String, TextDecodeError),
+    #[error(transparent)]
+    TooManyProbes(#[from] TooManyProbes),
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Trace(#[from] TraceError),
+}
+
+/// The properties of the logs whose samples have been passed on.
+#[derive(Debug)]
+pub struct LogScan {
+    pub trace: TraceScan,
+    /// The delays are halves of round trips, and the losses are those of whole ones.
+    pub has_round_trips: bool,
+    pub skipped: Option<SkippedLines>,
+}
+
+/// The content of a file that is not empty.
+enum Content {
+    Recording(Recording<'static>),
+    Pings(Box<dyn BufRead>),
+    Table(String),
+}
+
+/// Passes the selected samples in `files` to `each`. The files are of one kind, in any order.
+pub fn scan_logs(
+    files: &[PathBuf],
+    selection: TraceSelection,
+    each: &mut dyn FnMut(TraceSample),
+) -> Result<LogScan, LogError> {
+    let name = files.first().map(|file| shown(file)).unwrap_or_default();
+    let options = TraceOptions {
+        file: &name,
+        split: Some(RttSplit::Halves),
+        selection,
+        skips_bad_lines: true,
+        ..TraceOptions::default()
+    };
+
+    let mut recordings = Vec::new();
+    let mut pings = PingLogReader::default();
+    let mut tables = Vec::new();
+    for file in files {
+        match read(file)? {
+            None => {}
+            Some(Content::Recording(recording)) => recordings.push((shown(file), recording)),
+            Some(Content::Pings(log)) => pings.read(&shown(file), log)?,
+            Some(Content::Table(text)) => tables.push((shown(file), text)),
+        }
+    }
+
+    let first_of_each = [
+        recordings.first().map(|(name, _)| name),
+        pings.first_file(),
+        tables.first().map(|(name, _)| name),
+    ];
+    match first_of_each {
+        [None, None, None] => Err(LogError::Empty(name.clone())),
+        [Some(_), None, None] => {
+            let recording = match <[_; 1]>::try_from(recordings) {
+                Ok([(_, only)]) if files.len() == 1 => only,
+                Ok(one) => Recording::join(one),
+                Err(several) => Recording::join(several),
+            };
+            let scanned = TraceInput::Recording(recording).scan_with_summary(&options, each)?;
+            Ok(LogScan::new(scanned))
+        }
+        [None, Some(_), None] => pings.scan(&options, each),
+        [None, None, Some(_)] => scan_tables(tables, &options, each),
+        [Some(other), Some(file), _]
+        | [Some(other), _, Some(file)]
+        | [_, Some(other), Some(file)] => Err(LogError::Mixed {
+            file: file.clone(),
+            other: other.clone(),
+        }),
+    }
+}
+
+impl LogScan {
+    pub(super) fn new((trace, summary): (TraceScan, TraceSummary)) -> Self {
+        Self {
+            trace,
+            has_round_trips: summary.has_round_trips,
+            skipped: summary.bad_lines.into_skipped(),
+        }
+    }
+}
+
+fn shown(path: &Path) -> String {
+    if path == Path::new("-") {
+        "<stdin>".to_owned()
+    } else {
+        shown_path(path)
+    }
+}
+
+/// Returns `None` for an empty file, which a rotation may leave.
+fn read(path: &Path) -> Result<Option<Content>, LogError> {
+    let failed = |error| match error {
+        TextDecodeError::Io(error) => LogError::Damaged(shown(path), error),
+        error => LogError::Text(shown(path), error),
+    };
+    if path == Path::new("-") || !path.is_file() {
+        let bytes = read_matrix_file(path, SheetChoice::Only)?.bytes;
+        return Ok(from_text(String::from_utf8_lossy(&bytes).into_owned()));
+    }
+
+    let mut file = open_rereadable(path)?;
+    let has_hole = skip_zeros(&mut file).map_err(|error| failed(error.into()))?;
+    let head = file.fill_buf().map_err(|error| failed(error.into()))?;
+    if head.is_empty() {
+        return Ok(None);
+    }
+    if is_ping_log(&String::from_utf8_lossy(head)) {
+        return Ok(Some(Content::Pings(Box::new(file))));
+    }
+
+    // The reader of tables knows workbooks and UTF-16, and explains other binary files.
+    let is_text = !has_hole && !head[..head.len().min(TEXT_START)].contains(&0);
+    if let Some(recording) = Recording::detect(file, true) {
+        return Ok(Some(Content::Recording(recording)));
+    }
+    let text = if is_text {
+        read_text(open_rereadable(path)?).map_err(failed)?
+    } else {
+        String::from_utf8_lossy(&read_table_file(path, SheetChoice::Only)?.bytes).into_owned()
+    };
+    Ok(from_text(text))
+}
+
+/// Skips the hole that a file starts with if it was truncated while a program wrote to it.
+fn skip_zeros(file: &mut impl BufRead) -> io::Result<bool> {
+    let mut has_hole = false;
+    loop {
+        let zeros = file
+            .fill_buf()?
+            .iter()
+            .take_while(|byte| **byte == 0)
+            .count();
+        if zeros == 0 {
+            return Ok(has_hole);
+        }
+        has_hole = true;
+        file.consume(zeros);
+    }
+}
+
+/// Reads a table. The NUL bytes that a power failure leaves make only their own line invalid.
+fn read_text(file: BufReader<RereadableFile>) -> Result<String, TextDecodeError> {
+    let mut bytes = Vec::new();
+    file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > MAX_FILE_BYTES {
+        return Err(TextDecodeError::TooLarge(MAX_FILE_BYTES));
+    }
+
+    bytes.dedup_by(|later, earlier| *later == 0 && *earlier == 0);
+    for byte in bytes.iter_mut().filter(|byte| **byte == 0) {
+        *byte = b'?';
+    }
+    Ok(text_decoding::decode(&bytes)?.into_owned())
+}
+
+fn from_text(text: String) -> Option<Content> {
+    if text.trim().is_empty() {
+        return None;
+    }
+    if is_ping_log(super::input::head(&text)) {
+        return Some(Content::Pings(Box::new(io::Cursor::new(text))));
+    }
+    Some(
+        match Recording::detect(io::Cursor::new(text.clone()), true) {
+            Some(recording) => Content::Recording(recording),
+            None => Content::Table(text),
+        },
+    )
+}
+
+/// Returns the ends of the path of `--path FROM,TO`.
+pub(super) fn selected_ends(selection: &TraceSelection) -> Option<[&NodeName; 2]> {
+    match selection.paths.as_slice() {
+        [filter] => filter.direction(),
+        _ => None,
+    }
+}
+
+/// Scans `tables` as one text, in which the header may repeat.
+fn scan_tables(
+    tables: Vec<(String, String)>,
+    options: &TraceOptions<'_>,
+    each: &mut dyn FnMut(TraceSample),
+) -> Result<LogScan, LogError> {
+    let header = |text: &str| {
+        let mut rows = text.lines().filter(|line| !line.starts_with('#'));
+        rows.next().map(|row| row.trim().to_owned())
+    };
+    let mut text = String::new();
+    let mut lines = 0;
+    let mut starts: Vec<(u64, String)> = Vec::new();
+    for (file, mut part) in tables {
+        if let Some((_, other)) = starts.first()
+            && header(&part) != header(&text)
+        {
+            let other = other.clone();
+            return Err(LogError::Mixed { file, other });
+        }
+        if !part.ends_with(['\n', '\r']) {
+            part.push('\n');
+        }
+        starts.push((lines, file));
+        lines += part.lines().count() as u64;
+        text += &part;
+    }
+    let place = |error: &mut TraceError| {
+        if let Some((start, file)) = starts.iter().rfind(|(start, _)| *start < error.line) {
+            error.line -= start;
+            error.file.clone_from(file);
+        }
+    };
+
+    let input = TraceInput::Table(&text);
+    let [from, to] = selected_ends(&options.selection).map_or_else(
+        || DEFAULT_ENDS.map(|name| name.parse().expect("the default names are valid")),
+        |ends| ends.map(NodeName::clone),
+    );
+    let only_path = TraceTarget::Path(from, to);
+    let is_nameless = !input.is_trace();
+    let options = TraceOptions {
+        target: is_nameless.then_some(&only_path),
+        ..options.clone()
+    };
+
+    match input.scan_with_summary(&options, each) {
+        Ok((trace, mut summary)) => {
+            summary.bad_lines.first.iter_mut().for_each(place);
+            Ok(LogScan::new((trace, summary)))
+        }
+        Err(error) if is_nameless && is_other_table(&error) => {
+            Err(LogError::NoLog(options.file.to_owned()))
+        }
+        Err(mut error) => {
+            place(&mut error);
+            Err(error.into())
+        }
+    }
+}
+
+fn is_other_table(error: &TraceError) -> bool {
+    error.is_no_trace() || matches!(*error.problem, TraceErrorKind::NamedTwice)
+}
