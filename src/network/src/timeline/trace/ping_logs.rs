@@ -62,10 +62,12 @@ impl PingLogReader {
             }
 
             let line = String::from_utf8_lossy(&bytes);
-            if !self.logs.add_line(line.trim_start_matches('\0')) {
+            // A power failure leaves NUL bytes in place of some lines.
+            let text = line.trim_start_matches('\0');
+            if !self.logs.add_line(text) || text.len() < line.len() {
                 let skipped = self.skipped.get_or_insert_with(|| SkippedLines {
                     count: 0,
-                    first: format!("{file}:{number}: `{}`", excerpt(line.trim())),
+                    first: format!("{file}:{number}: `{}`", excerpt(text.trim())),
                 });
                 skipped.count += 1;
             }
