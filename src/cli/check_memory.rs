@@ -19,7 +19,7 @@ const OVERLAP_TIMEOUT: Duration = Duration::from_secs(120);
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct CheckState {
     alarms: AlarmState,
-    skipped_lines: u64,
+    has_skipped_lines: bool,
 }
 
 pub(super) struct CheckMemory {
@@ -39,9 +39,9 @@ impl CheckMemory {
         }
     }
 
-    /// Records the number of invalid lines. Returns `true` if it has grown.
-    pub(super) fn count_skipped(&mut self, lines: u64) -> bool {
-        std::mem::replace(&mut self.state.skipped_lines, lines) < lines
+    /// Records whether the recording has invalid lines. Returns `true` if it had some before.
+    pub(super) fn replace_skipped(&mut self, has_skipped_lines: bool) -> bool {
+        std::mem::replace(&mut self.state.has_skipped_lines, has_skipped_lines)
     }
 
     /// Prints the changes, and only then remembers them.

@@ -5,7 +5,7 @@ use std::io;
 use longhaul_console::output;
 use longhaul_core::message::Message;
 use longhaul_core::terminal;
-use longhaul_report::measurement_summary::MeasurementSummary;
+use longhaul_report::measurement_summary::{ExplainedFailures, MeasurementSummary};
 use longhaul_verify::LiveMeasurement;
 
 /// The parts of a measurement's output, between which commands put their own.
@@ -33,7 +33,9 @@ impl MeasurementOutput {
             MeasurementSummary::new(result.applied.names(), &result.comparison, &result.check);
         summary.judges_delays = result.judges_delays;
         summary.is_added_delay = result.expected.has_subtracted_base();
-        summary.is_loss_explained = result.is_loss_explained();
+        if result.is_loss_explained() {
+            summary.explained = ExplainedFailures::LostPaths;
+        }
 
         let mut live = Self::new(&summary, result.expected.is_covered_by(&result.check));
         live.findings

@@ -142,10 +142,8 @@ pub(super) fn run(
     let mut memory = (args.changes).then(|| CheckMemory::open(files, &args.selection.path_flags()));
     let (analysis, skipped) = args.read(files)?;
     let history = &analysis.history;
-    let has_new_lines = memory.as_mut().is_none_or(|memory| {
-        memory.count_skipped(skipped.as_ref().map_or(0, |skipped| skipped.count))
-    });
-    if has_new_lines && let Some(skipped) = &skipped {
+    let has_warned = (memory.as_mut()).is_some_and(|own| own.replace_skipped(skipped.is_some()));
+    if !has_warned && let Some(skipped) = &skipped {
         warn_of_skipped(skipped);
     }
 

@@ -89,7 +89,16 @@ fn limits() -> BTreeMap<&'static str, String> {
             limited_reader::MAX_STREAM_BYTES >> 20,
             "MiB",
         ),
-        ("input file", limited_reader::MAX_FILE_BYTES >> 20, "MiB"),
+        (
+            "input file, unpacked",
+            limited_reader::MAX_FILE_BYTES >> 20,
+            "MiB",
+        ),
+        (
+            "probes in the logs of `ping -D`",
+            internal::MAX_PING_PROBES,
+            "",
+        ),
         (
             "RIPE Atlas file",
             internal::MAX_ATLAS_BYTES as u64 >> 20,

@@ -70,14 +70,16 @@ fn recording_of_targets_is_extended() {
     let _lab = folder.start_lab("files/net.csv");
 
     let program = env!("CARGO_BIN_EXE_longhaul");
-    let measure = "measure --targets localhost,localhost:8080 --append files/targets.csv";
+    let measure =
+        "measure --targets localhost,localhost:8080 --probes 3 --append files/targets.csv";
     // Nothing listens on the port, so the verdict is negative.
     let output = folder.output(&format!("lab exec paris -- {program} {measure}"));
 
     let released = text(folder.stored("files/targets.csv"));
     let extended = text(folder.join("files/targets.csv"));
     let added = extended.strip_prefix(&released).unwrap();
-    let cells: Vec<usize> = added.lines().map(|row| row.split(',').count()).collect();
+    let rows = added.lines().filter(|line| !line.starts_with('#'));
+    let cells: Vec<usize> = rows.map(|row| row.split(',').count()).collect();
     assert_eq!(cells, [8; 4], "{output:?}");
 }
 

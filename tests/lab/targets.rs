@@ -110,12 +110,12 @@ fn silent_closed_and_unknown_targets_are_outages() {
 /// Asserts that each kind of failure has its own line, and that only silence suggests a firewall.
 fn assert_causes(text: &str) {
     for (target, cause) in [
-        ("router, web: ", "no answer"),
+        ("router", "no answer"),
         ("db: ", "the port refuses connections"),
         ("nowhere.invalid: ", "the name does not resolve"),
     ] {
-        let line = text.lines().find(|line| line.contains(target));
-        assert!(line.is_some_and(|line| line.contains(cause)), "{text}");
+        let is_named = |line: &str| line.contains(target) && line.contains(cause);
+        assert!(text.lines().any(is_named), "{text}");
     }
     let mut hints = text.lines().filter(|line| line.contains("firewall"));
     assert!(

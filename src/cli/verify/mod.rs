@@ -26,7 +26,7 @@ use longhaul_console::output;
 use longhaul_core::message::Message;
 use longhaul_core::storage::output_directory::{self, OutputCommand};
 use longhaul_matrix::DelayMatrix;
-use longhaul_report::measurement_summary::MeasurementSummary;
+use longhaul_report::measurement_summary::{ExplainedFailures, MeasurementSummary};
 use longhaul_testbed::backends_in_words;
 use longhaul_testbed::port::TestbedSelection;
 use longhaul_uml::{OUT, copy_tree, is_inside};
@@ -219,7 +219,9 @@ fn describe(matrix: &DelayMatrix, result: &VerifyResult) -> MeasurementOutput {
     let mut summary = MeasurementSummary::new(matrix.names(), &result.comparison, &result.check);
     summary.links = &result.links;
     summary.is_added_delay = result.subtracted;
-    summary.is_cause_known = result.has_other_settings;
+    if result.has_other_settings {
+        summary.explained = ExplainedFailures::CommonCause;
+    }
     let outcomes: Vec<_> = result
         .outcome
         .iter()

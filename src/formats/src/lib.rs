@@ -68,7 +68,9 @@ pub mod internal {
     pub use crate::interpretation_notes::unused_columns;
     pub use crate::json::{MAX_KEYS as MAX_RECORD_KEYS, parse_records};
     pub use crate::ping::ripe_atlas::MAX_BYTES as MAX_ATLAS_BYTES;
-    pub use crate::ping::series::{PingLogs, PingSample, PingSeries, TooManyProbes, is_ping_log};
+    pub use crate::ping::series::{
+        MAX_PROBES as MAX_PING_PROBES, PingLogs, PingSample, PingSeries, TooManyProbes, is_ping_log,
+    };
     pub use crate::read::{
         RereadableFile, TableFile, import, open_regular_file, open_rereadable, read_matrix_file,
         read_table_file,

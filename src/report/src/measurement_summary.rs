@@ -30,6 +30,16 @@ const MAX_ROWS: usize = MATRIX_TABLE_NODES * (MATRIX_TABLE_NODES - 1);
 /// The line below a table from which the paths' own latency is subtracted.
 const ADDED_DELAY: &str = "added delay only: the paths' own latency is subtracted";
 
+/// The failures that the caller explains. A summary suggests no next step for those.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ExplainedFailures {
+    None,
+    /// The caller names the one reason why paths fail.
+    CommonCause,
+    /// The caller has a line for each path that has lost too many probes.
+    LostPaths,
+}
+
 pub struct MeasurementSummary<'a> {
     names: &'a [NodeName],
     comparison: &'a DelayComparison,
@@ -40,10 +50,7 @@ pub struct MeasurementSummary<'a> {
     pub judges_delays: bool,
     /// True if the paths' own latency has been subtracted from the measured one.
     pub is_added_delay: bool,
-    /// True if the caller explains why paths fail, so that no next step is suggested.
-    pub is_cause_known: bool,
-    /// True if the caller names the reason for each path that has lost too many probes.
-    pub is_loss_explained: bool,
+    pub explained: ExplainedFailures,
 }
 
 impl<'a> MeasurementSummary<'a> {
@@ -59,8 +66,7 @@ impl<'a> MeasurementSummary<'a> {
             links: &[],
             judges_delays: true,
             is_added_delay: false,
-            is_cause_known: false,
-            is_loss_explained: false,
+            explained: ExplainedFailures::None,
         }
     }
 
@@ -152,7 +158,7 @@ impl<'a> MeasurementSummary<'a> {
             reachability_line(comparison)
         })];
         let causes = lines_for_causes(comparison, |reason| {
-            reason != VerdictReason::Lost || !self.is_loss_explained
+            reason != VerdictReason::Lost || self.explained != ExplainedFailures::LostPaths
         });
         messages.extend(causes.into_iter().map(Message::failure));
         messages.extend(labelled(missing_lines(names, &comparison.missing)));
@@ -192,7 +198,7 @@ impl<'a> MeasurementSummary<'a> {
         }
 
         messages.extend(beyond_messages(check));
-        if !self.is_cause_known && !self.is_loss_explained {
+        if self.explained == ExplainedFailures::None {
             messages.extend(next_step(comparison));
         }
         if self.has_passed() && self.judges_delays {

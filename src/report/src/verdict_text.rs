@@ -149,7 +149,7 @@ pub(super) fn verdict_text(
             format!("FAIL on impairments other than delay{besides}")
         }
         // The caller found the fault, and explains it in a note.
-        Verdict::Fail => format!("FAIL: the nodes or their settings are not as expected{besides}"),
+        Verdict::Fail => format!("FAIL: expected nodes or delays are missing or differ{besides}"),
     }
 }
 
@@ -341,7 +341,7 @@ mod tests {
         comparison.verdict = Verdict::Fail;
         assert_eq!(
             verdict_text(&comparison, &ImpairmentCheck::default(), &[]),
-            "FAIL: the nodes or their settings are not as expected"
+            "FAIL: expected nodes or delays are missing or differ"
         );
     }
 

@@ -213,10 +213,8 @@ pub fn measure_in_force(
         notes.extend(other_networks);
     }
     details.extend(labelled(status.notes));
-    details.extend(labelled(unknown_state_notes(
-        testbed.nodes(),
-        &before.statuses,
-    )));
+    let unknown_states = unknown_state_notes(testbed.nodes(), &before.statuses);
+    details.extend(labelled(unknown_states));
     let stopped = status.stopped.iter();
     details
         .extend(stopped.map(|(node, why)| Message::note(format!("`{node}` is left out: {why}"))));
@@ -226,11 +224,9 @@ pub fn measure_in_force(
             "no delays are applied, so the paths are compared with 0 ms",
         ));
     }
-    let mut raw = measurement.measured;
-    raw.missing.extend(exited_nodes(testbed.testbed()));
     Ok(LiveMeasurement {
         testbed: testbed.identity.clone(),
-        raw,
+        raw: with_exited_nodes(measurement.measured, testbed.testbed()),
         target_failures,
         judges_delays: judge.judges_delays,
         has_changed,
@@ -264,11 +260,11 @@ fn take_drift(
     lines.into_iter()
 }
 
-/// Returns the containers that have exited. Their agents would report the probes as lost.
-fn exited_nodes(testbed: &dyn Testbed) -> impl Iterator<Item = (usize, String)> {
-    (0..testbed.nodes().len())
-        .filter(|node| testbed.has_exited(*node))
-        .map(|node| (node, "the container has exited".to_owned()))
+/// Marks the containers that have exited as missing. Their agents would report the probes as lost.
+fn with_exited_nodes(mut data: MeasurementData, testbed: &dyn Testbed) -> MeasurementData {
+    let exited = (0..testbed.nodes().len()).filter(|node| testbed.has_exited(*node));
+    (data.missing).extend(exited.map(|node| (node, "the container has exited".to_owned())));
+    data
 }
 
 /// Returns the time to wait for replies over a real network, within a round of this `period`.

@@ -1,7 +1,7 @@
 //! Times the first round trip of TCP handshakes, and resets them before they are complete.
 //!
 //! The server's kernel answers the SYN, but its program never gets a connection. Servers log empty
-//! connections, and MySQL and sshd block their sender.
+//! connections, and some block their sender.
 
 use std::io;
 use std::net::SocketAddr;

@@ -21,7 +21,7 @@ use runs::Run;
 pub use runs::PingLogs;
 
 /// Maximum number of probes in all logs. Two lines can stand for any number of lost ones.
-const MAX_PROBES: u64 = 20_000_000;
+pub const MAX_PROBES: u64 = 20_000_000;
 /// Runs up to this length are taken for the samples of a periodic job.
 const SHORT_RUN: Duration = Duration::from_secs(300);
 

@@ -10,6 +10,8 @@ use crate::ping::reply;
 
 /// The name of a target that no line names.
 const UNNAMED: &str = "target";
+/// Prefixes of further lines of `ping` that are about no single probe.
+const REMARKS: [&str; 3] = ["ping: ", "pipe ", "^C"];
 
 /// A line about one probe.
 #[derive(Debug, Clone, Copy)]
@@ -81,7 +83,8 @@ impl PingLogs {
         } else if let Some(name) = line.strip_prefix("--- ") {
             self.switch_to(name.split(' ').next());
         } else {
-            return line.is_empty() || is_other_line(line) || line.starts_with("ping: ");
+            let is_remark = REMARKS.iter().any(|start| line.starts_with(start));
+            return line.is_empty() || is_other_line(line) || is_remark;
         }
         true
     }

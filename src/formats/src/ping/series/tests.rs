@@ -48,6 +48,7 @@ fn late_duplicate_and_invalid_replies_are_no_loss() {
         &reply(START + 5.0, 5, "9"),
         "[1800000007.0] From 192.0.2.9 icmp_seq=4 Destination Host Unreachable\n",
         &statistics(7, 4),
+        "pipe 4\n",
     ];
     let (samples, invalid) = read(&[&log.concat()]);
 

@@ -100,17 +100,13 @@ impl AlarmState {
         let present: BTreeSet<[&str; 2]> = paths.iter().map(|path| path.ends).collect();
         let mut vanished = Vec::new();
         for (from, receivers) in &mut self.paths {
-            let is_absent =
-                |to: &String, _: &mut _| !present.contains(&[from.as_str(), to.as_str()]);
-            for (to, alarms) in receivers.extract_if(.., is_absent) {
-                if alarms
-                    .open
-                    .iter()
-                    .any(|alarm| alarm.trouble != Trouble::Gap)
-                {
-                    vanished.push([from.clone(), to]);
+            receivers.retain(|to, alarms| {
+                let is_present = present.contains(&[from.as_str(), to.as_str()]);
+                if !is_present && alarms.open.iter().any(|own| own.trouble != Trouble::Gap) {
+                    vanished.push([from.clone(), to.clone()]);
                 }
-            }
+                is_present
+            });
         }
         self.paths.retain(|_, receivers| !receivers.is_empty());
         (!vanished.is_empty()).then_some(Change::Vanished(vanished))

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use super::recovery::{MIN_CLEAN_SAMPLES, is_still_lossy};
+use super::recovery::{MIN_CLEAN_SAMPLES, is_lost_by_chance, is_still_lossy};
 use super::{Alarm, AlarmState, Change, CheckedPath, PathAlarms, Trouble, interval};
 use crate::recording::builder::longest_silence;
 use crate::recording::delay::ALARMING_RISE;
@@ -20,8 +20,6 @@ const SLOW_DETECTION_LAG: Duration = Duration::from_secs(3 * 24 * 3_600);
 const RECURRENCE: Duration = Duration::from_secs(3 * 24 * 3_600);
 /// Factor by which a further rise must exceed that of an open alarm.
 const FURTHER_RISE: f64 = 1.5;
-/// Probability from which the loss of an open alarm explains an outage.
-const CHANCE: f64 = 1e-5;
 
 /// The relation of a finding to the earlier checks.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -225,9 +223,7 @@ impl Alarm {
                 !is_later || loss < 3.0 * known + 0.05
             }
             (Trouble::Loss { loss }, Trouble::Outage) => {
-                let samples = within(path.samples, finding.period).iter();
-                let probes: f64 = samples.map(Sample::probes_or_usual).sum();
-                loss < 1.0 && loss.powf(probes) >= CHANCE
+                is_lost_by_chance(within(path.samples, finding.period), loss)
             }
             (Trouble::Outage, Trouble::Outage | Trouble::Loss { .. })
             | (Trouble::Gap, Trouble::Gap) => true,

@@ -20,8 +20,8 @@ const MISSING_LOSSES: f64 = 15.0;
 pub(super) const MIN_CLEAN_SAMPLES: usize = 3;
 /// Share of an incident's loss or slow samples that may remain after its end.
 const REMAINDER: f64 = 0.2;
-/// Number of samples up to which an outage may be the start of heavy loss.
-const BRIEF_OUTAGE: usize = 8;
+/// Probability from which a loss explains an outage.
+const CHANCE: f64 = 1e-5;
 /// The fewest samples for which a recovered path waits for the others of its incident.
 const MIN_WAIT: usize = 12;
 
@@ -150,19 +150,29 @@ fn is_comparable(known: Trouble, found: Trouble) -> bool {
     }
 }
 
-/// Returns the end of an outage. A brief one that heavy loss follows becomes an alarm for that.
+/// Returns the end of an outage. If the loss after it explains it, the alarm becomes one of loss.
 fn after_outage(alarm: &mut Alarm, samples: &[Sample]) -> Option<Recovery> {
-    let is_heavy = |sample: &Sample| f64::from(sample.loss) >= HEAVY_LOSS;
     let end = samples.iter().position(|sample| !sample.is_all_lost())?;
+    let is_explained_by = |later: &[Sample]| {
+        let loss = mean_loss(later).unwrap_or(0.0);
+        // One sample may understate the loss by much.
+        loss >= HEAVY_LOSS && is_lost_by_chance(&samples[..end], loss.sqrt().min(0.99))
+    };
 
-    // A path may return in the middle of a sample.
-    if end <= BRIEF_OUTAGE && is_heavy(&samples[end]) && is_heavy(samples.get(end + 1)?) {
+    // A path may return in the middle of a sample, so one is too few.
+    if is_explained_by(&samples[end..=end]) && is_explained_by(samples.get(end + 1..end + 2)?) {
         alarm.trouble = Trouble::Loss {
             loss: mean_loss(&samples[..end + 2])?,
         };
         return None;
     }
     Some(Recovery::new(&samples[end], true))
+}
+
+/// Returns `true` if a path with this `loss` may well lose all probes of the `samples`.
+pub(super) fn is_lost_by_chance(samples: &[Sample], loss: f64) -> bool {
+    let probes: f64 = samples.iter().map(Sample::probes_or_usual).sum();
+    loss < 1.0 && loss.powf(probes) >= CHANCE
 }
 
 fn after_rise(

@@ -147,7 +147,9 @@ impl Cron {
         };
         let mut samples = scenario.samples(|line| {
             line.is_missing = line.path[0] != 0;
-            events.iter().for_each(|event| event.apply(line));
+            for event in events {
+                event.apply(line);
+            }
         });
         // The samples of one measurement share their time.
         for sample in &mut samples {
@@ -294,6 +296,19 @@ fn overlapping_incidents_have_their_own_mails() {
     for round in [50, 51, 60, 90, 150, 155] {
         assert!(rounds.contains(&round), "{rounds:?}");
     }
+}
+
+#[test]
+fn outage_within_heavy_loss_ends_with_its_first_answer() {
+    let events = [
+        event(Fault::Loss(0.3), 1, 40..70),
+        event(Fault::Outage, 1, 50..54),
+    ];
+    let mails = cron(&events, 100, 1).mails(1);
+
+    assert_eq!(mails[2].0, 54, "{mails:#?}");
+    assert!(mails[2].1.contains(": outage, "), "{mails:#?}");
+    assert_eq!(mails.len(), 4, "{mails:#?}");
 }
 
 #[test]
