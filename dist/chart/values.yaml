@@ -15,8 +15,8 @@ network-topology: false
 node-labels: false
 own-node-only: false
 
-# Time between measurements, in seconds.
-interval: 600
+# Time between measurements, in seconds; `auto` follows the number of nodes.
+interval: auto
 # Of the version of the cluster; for the set `scheduler`.
 schedulerImage: registry.k8s.io/kube-scheduler:v1.34.0
 # For the set `rescheduler`: the namespaces in which it may move pods, and the Prometheus of a mesh as NAMESPACE/SERVICE:PORT

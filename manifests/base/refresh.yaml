@@ -105,7 +105,7 @@ spec:
         - name: refresh
           image: longhaul:0.8.0-dev
           imagePullPolicy: IfNotPresent
-          args: [refresh, --interval=600s, --health=9092]
+          args: [refresh, --health=9092]
           env:
             - {name: RUST_LOG, value: info}
           securityContext:

@@ -206,6 +206,7 @@ spec:
                 step: {type: integer, minimum: 1}
                 stepName: {type: string}
                 validUntil: {type: string, format: date-time}
+                changedAt: {type: string, format: date-time}
                 conditions:
                   type: array
                   maxItems: 10

@@ -24,7 +24,7 @@ rules:
     resources: [pods]
     verbs: [list]
   - apiGroups: [longhaul.dev]
-    resources: [nodelatencies]
+    resources: [nodelatencies, nodedelays]
     verbs: [list]
   - apiGroups: [""]
     resources: [services, persistentvolumeclaims]

@@ -113,7 +113,8 @@ fn limits() -> BTreeMap<&'static str, String> {
         ("length of a replay", replay, "days"),
     ];
     let counts = counts.map(|(what, max)| (what, max.to_string()));
-    let quantities = quantities.map(|(what, max, unit)| (what, format!("{max} {unit}")));
+    let quantities =
+        quantities.map(|(what, max, unit)| (what, format!("{max} {unit}").trim_end().to_owned()));
     counts.into_iter().chain(quantities).collect()
 }
 

@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
+use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -319,4 +320,93 @@ fn nothing_moves_unless_each_query_has_a_usable_value() {
         let paths = fs::read_to_string(cluster.0.path().join("paths")).unwrap();
         assert!(paths.contains("?query=of_shop%5B60s%5D\n"), "{paths}");
     }
+}
+
+/// Returns a cluster in which `web` on n1 calls `redis` on n2, with this round trip between them.
+fn measured_cluster(round_trip: &str, interval: &str, measured_at: SystemTime) -> Cluster {
+    let cluster = Cluster::with_consent("True");
+    cluster.add_workload("web", "n1");
+    cluster.write("calls.csv", &"from,to,calls\nweb,redis,6000\n");
+    cluster.measure(round_trip, interval, measured_at);
+    cluster
+}
+
+impl Cluster {
+    fn measure(&self, round_trip: &str, interval: &str, at: SystemTime) {
+        let rows = [["n1", "n2"], ["n2", "n1"]].map(|[from, to]| {
+            json!({
+                "metadata": {"name": from},
+                "spec": {"interval": interval, "probes": 10},
+                "status": {
+                    "measuredAt": humantime::format_rfc3339_seconds(at).to_string(),
+                    "paths": [{"to": to, "p50": round_trip, "lost": 0}],
+                },
+            })
+        });
+        // A command may read the file at any moment.
+        self.write("new", &json!({"items": rows}));
+        let [new, file] = ["new", "nodelatencies"].map(|name| self.0.path().join(name));
+        fs::rename(new, file).unwrap();
+    }
+
+    fn change_delays(&self, at: SystemTime) {
+        let object = json!({
+            "metadata": {"name": "n1", "creationTimestamp": "2026-01-01T00:00:00Z"},
+            "spec": {"permanent": true},
+            "status": {"changedAt": humantime::format_rfc3339_seconds(at).to_string()},
+        });
+        self.write("nodedelays", &json!({"items": [object]}));
+    }
+}
+
+fn seconds_ago(seconds: u64) -> SystemTime {
+    SystemTime::now() - Duration::from_secs(seconds)
+}
+
+#[test]
+fn nothing_is_worth_moving_within_one_zone() {
+    let options = "--traffic calls.csv --pin web";
+    let distant = measured_cluster("20ms", "20s", seconds_ago(5)).recommendation(options);
+    assert_eq!(distant["moves"][0]["workload"], "redis");
+
+    let near = measured_cluster("60us", "20s", seconds_ago(5)).recommendation(options);
+    assert_eq!(near["moves"], json!([]));
+    assert_eq!(near["after"], near["before"]);
+    assert_eq!(near["tooSmall"]["moves"][0]["workload"], "redis");
+}
+
+#[test]
+fn measurement_from_before_a_change_is_refused() {
+    let cluster = measured_cluster("20ms", "10m", seconds_ago(480));
+    cluster.change_delays(seconds_ago(500));
+    cluster.assert_move(
+        "--traffic calls.csv --pin web --dry-run",
+        0,
+        "delays measured 8m",
+    );
+
+    cluster.change_delays(seconds_ago(240));
+    for options in ["--pin web", "redis n2 n1 --no-trade-offs"] {
+        let options = format!("{options} --traffic calls.csv");
+        cluster.assert_move(&options, 2, "the last measurement is older");
+    }
+    assert_eq!(cluster.requested(), None);
+}
+
+#[test]
+fn place_waits_for_the_measurement_after_a_change() {
+    let cluster = measured_cluster("20ms", "60s", seconds_ago(30));
+    cluster.change_delays(seconds_ago(10));
+
+    let advice = std::thread::scope(|scope| {
+        let place = scope.spawn(|| cluster.recommendation("--traffic calls.csv --pin web"));
+        let paths = cluster.0.path().join("paths");
+        let has_looked = || fs::read_to_string(&paths).is_ok_and(|all| all.contains("nodedelays"));
+        while !has_looked() && !place.is_finished() {
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        cluster.measure("80ms", "60s", seconds_ago(0));
+        place.join().unwrap()
+    });
+    assert_eq!(advice["before"], 80.0);
 }

@@ -38,7 +38,7 @@
 {{- $set := $.Files.Get $path
   | replace $image (printf "image: %s" (toJson $.Values.image))
   | replace $schedulerImage (printf "image: %s" (toJson $.Values.schedulerImage))
-  | replace "--interval=600s" (printf "--interval=%ds" (int $.Values.interval))
+  | replace "[refresh, " (ternary "[refresh, " (printf "[refresh, --interval=%ds, " (int $.Values.interval)) (eq (toString $.Values.interval) "auto"))
   | replace "--mode=score," (printf "%s--mode=score," (ternary "" (printf "--namespace=%s, " $namespace) (eq $namespace "longhaul")))
   | replace "\"--namespaces=default\"" $arguments
   | replace $container $withVolumes

@@ -7,7 +7,7 @@ metadata:
   labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0-dev"}
 data:
   # Round trips of each pair of nodes, in clusters of up to 100 nodes.
-  pairs: "false"
+  pairs: "true"
 ---
 # For the metrics of declared delays.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -150,7 +150,7 @@ data:
           "targets": [{"refId": "A", "expr": "time() - min(longhaul_measured_timestamp_seconds)"}]
         },
         {
-          "id": 5, "type": "timeseries", "title": "Round trips between nodes (with pairs: true)",
+          "id": 5, "type": "timeseries", "title": "Round trips between nodes (up to 100 nodes)",
           "gridPos": {"x": 0, "y": 10, "w": 24, "h": 10}, "datasource": {"type": "prometheus", "uid": "${datasource}"},
           "fieldConfig": {"defaults": {"unit": "s"}, "overrides": []},
           "targets": [{"refId": "A", "expr": "topk(20, longhaul_rtt_seconds)", "legendFormat": "{{from}} → {{to}}"}]

@@ -46,9 +46,9 @@ enum ManifestSetCommand {
     Measure {
         #[command(flatten)]
         image: ImageArg,
-        /// Time between latency measurements
-        #[arg(long = "every", alias = "interval", value_name = "DURATION", default_value = "10m", value_parser = time(Span::from_secs(10), Span::from_secs(86_400)))]
-        interval: Span,
+        /// Time between latency measurements [default: by the number of nodes, from 20s to 10m]
+        #[arg(long = "every", alias = "interval", value_name = "DURATION", value_parser = time(Span::from_secs(10), Span::from_secs(86_400)))]
+        interval: Option<Span>,
     },
     /// Agents that delay packets between the nodes
     #[command(after_help = "Example:\n  longhaul manifests testbed | kubectl apply -f -")]
@@ -189,7 +189,7 @@ struct ImageArg {
 pub(in super::super) fn run(args: &ManifestsArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let mut options = ManifestOptions {
         image: String::new(),
-        interval: Span::from_secs(600),
+        interval: Span::ZERO,
         scheduler_image: String::new(),
         scheduler: [String::new(), String::new()],
         patience: Span::from_millis(200),
@@ -197,7 +197,7 @@ pub(in super::super) fn run(args: &ManifestsArgs, out: &mut dyn Write) -> anyhow
     };
     let (set, pods) = match &args.set {
         ManifestSetCommand::Measure { image, interval } => {
-            options.interval = *interval;
+            options.interval = interval.unwrap_or(Span::ZERO);
             (ManifestSet::Measure, Some(image))
         }
         ManifestSetCommand::Testbed { image } => (ManifestSet::Testbed, Some(image)),

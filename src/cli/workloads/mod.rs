@@ -1,6 +1,7 @@
 //! The commands for a user's workloads: `traffic`, `place --kube` and `move`.
 
 mod clear;
+mod delays_in_force;
 mod move_checks;
 mod move_command;
 mod move_output;

@@ -68,7 +68,7 @@ impl MoveArgs {
         {
             traffic.notes.iter().for_each(|note| print_note(note));
         }
-        let trade_off = self.assess(kubectl, plan, &snapshot, &traffic);
+        let trade_off = self.assess(kubectl, plan, &snapshot, &traffic)?;
 
         // Only the agents count connections. The output says so if they could not be asked.
         let connections = if file.is_some() || prometheus.is_some() {
@@ -91,11 +91,11 @@ impl MoveArgs {
         plan: &MovePlan,
         snapshot: &ClusterSnapshot,
         traffic: &anyhow::Result<TrafficGraph>,
-    ) -> Option<String> {
+    ) -> anyhow::Result<Option<String>> {
         let is_expected = plan.trade_offs != TradeOffPolicy::Allow;
         let assessment = match traffic {
             Ok(traffic) => {
-                let delays = plan.delays(kubectl);
+                let delays = plan.delays(kubectl, self.probes.wants_verdict())?;
                 client::assess(
                     snapshot,
                     traffic,
@@ -104,11 +104,11 @@ impl MoveArgs {
                     &plan.moves,
                 )
             }
-            Err(_) if !is_expected && self.namespace.prometheus.is_none() => return None,
+            Err(_) if !is_expected && self.namespace.prometheus.is_none() => return Ok(None),
             Err(error) => Err(AssessmentError::UnknownTraffic(error.to_string())),
         };
         if let Some(why) = plan.trade_offs.refusal(&assessment) {
-            return Some(why);
+            return Ok(Some(why));
         }
 
         let safety = assessment.unwrap_or_else(|error| MoveSafety::Unknown(error.to_string()));
@@ -121,7 +121,7 @@ impl MoveArgs {
                 );
             }
         }
-        None
+        Ok(None)
     }
 
     /// Returns `true` if a check ends the command. Other refusals are left to the rescheduler,

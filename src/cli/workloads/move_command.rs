@@ -18,6 +18,7 @@ use longhaul_rescheduler::recommend::RecommendedMove;
 use longhaul_rescheduler::time::DurationWithUnit;
 use serde_json::json;
 
+use super::delays_in_force::{NotMeasuredYet, delays_in_force};
 use super::move_output::{print_drain_advice, print_impact};
 use super::move_probes::MoveProbeArgs;
 use super::place::PlacementAdvice;
@@ -32,7 +33,7 @@ use longhaul_core::program::{YEAR, time};
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::units::Span;
 use longhaul_kubernetes::kubectl::Kubectl;
-use longhaul_kubernetes::workloads::measured_delays;
+use longhaul_kubernetes::workloads::dated_delays;
 use longhaul_matrix::DelayMatrix;
 use longhaul_rescheduler::traffic::{IgnoredCallers, observe};
 
@@ -351,7 +352,8 @@ impl MoveArgs {
             delays: self
                 .probes
                 .wants_verdict()
-                .then(|| plan.delays(kubectl))
+                .then(|| plan.delays(kubectl, true))
+                .transpose()?
                 .flatten(),
             pinned: &self.goal.pin,
             trade_offs: plan.trade_offs,
@@ -376,12 +378,36 @@ impl MoveArgs {
 }
 
 impl MovePlan {
-    pub(super) fn delays(&self, kubectl: &Kubectl) -> Option<DelayMatrix> {
-        self.matrix.clone().or_else(|| {
-            measured_delays(kubectl).unwrap_or_else(|error| {
-                print_note(&format!("cannot tell whether an edge gets longer: {error}"));
-                None
-            })
+    /// Returns the delays in force, if they are known. Waits for their measurement if the moves
+    /// must be safe, or if they `are_judged`.
+    pub(super) fn delays(
+        &self,
+        kubectl: &Kubectl,
+        are_judged: bool,
+    ) -> anyhow::Result<Option<DelayMatrix>> {
+        if self.matrix.is_some() {
+            return Ok(self.matrix.clone());
+        }
+
+        let must_be_safe = self.trade_offs != TradeOffPolicy::Allow;
+        let measured = if must_be_safe || are_judged {
+            delays_in_force(kubectl)
+        } else {
+            dated_delays(kubectl).map_err(anyhow::Error::from)
+        };
+        let matrix = measured.and_then(|measured| {
+            let checked = measured.map(|delays| delays.check().map(|()| delays.matrix));
+            Ok(checked.transpose()?)
+        });
+
+        matrix.or_else(|error| {
+            if must_be_safe && error.is::<NotMeasuredYet>() {
+                return Err(error);
+            }
+            print_note(&format!(
+                "cannot tell whether an edge gets longer: {error:#}"
+            ));
+            Ok(None)
         })
     }
 

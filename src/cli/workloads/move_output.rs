@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use longhaul_rescheduler::moves::client::{
-    BatchOutcome, BatchReport, MoveRecord, PreflightResult, TradeOffPolicy,
+    BatchEvaluation, BatchOutcome, BatchReport, MoveRecord, PreflightResult, TradeOffPolicy,
 };
 use longhaul_rescheduler::moves::{MoveImpact, Phase, client};
 
@@ -39,6 +39,30 @@ pub(super) fn print_drain_advice(
         )?;
     }
     Ok(())
+}
+
+/// Compares the prediction with what the users gained, or else with what the probes did.
+fn gain_line(
+    plan: &MovePlan,
+    report: &BatchReport,
+    evaluation: &BatchEvaluation,
+) -> Option<String> {
+    let (gain, source) = match evaluation.user_gain_ms {
+        Some(gain) => (gain, "for the users"),
+        None => (evaluation.measured_gain_ms?, "measured by the probes"),
+    };
+    if evaluation.outcome != BatchOutcome::Kept && gain >= 0.0 {
+        return None;
+    }
+
+    let predicted = match (plan.predicted_ms(report), plan.gain_range) {
+        (None, _) => String::new(),
+        (_, Some([low, high])) if high - low >= 0.1 && done(report).count() == plan.moves.len() => {
+            format!(", {low:.1} to {high:.1} ms predicted")
+        }
+        (Some(predicted), _) => format!(", {predicted:.1} ms predicted"),
+    };
+    Some(format!("gain: {gain:.1} ms {source}{predicted}"))
 }
 
 impl MoveArgs {
@@ -114,23 +138,8 @@ impl MoveArgs {
         }
         if let Some(evaluation) = &report.evaluation {
             writeln!(out)?;
-            if let Some(measured) = evaluation
-                .measured_gain_ms
-                .filter(|gain| evaluation.outcome == BatchOutcome::Kept || *gain < 0.0)
-            {
-                let predicted = plan.predicted_ms(report).map(|gain| match plan.gain_range {
-                    Some([low, high])
-                        if high - low >= 0.1 && done(report).count() == plan.moves.len() =>
-                    {
-                        format!(", {low:.1} to {high:.1} ms predicted")
-                    }
-                    _ => format!(", {gain:.1} ms predicted"),
-                });
-                writeln!(
-                    out,
-                    "gain: {measured:.1} ms measured by the probes{}",
-                    predicted.unwrap_or_default()
-                )?;
+            if let Some(line) = gain_line(plan, report, evaluation) {
+                writeln!(out, "{line}")?;
             }
             writeln!(
                 out,

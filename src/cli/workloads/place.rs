@@ -3,19 +3,20 @@
 use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Context;
 use clap::Args;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_rescheduler::cluster::ClusterSnapshot;
 use longhaul_rescheduler::recommend::{
-    AffinityPatch, CostObjective, MoveRestrictions, RecommendError, Recommendation,
-    RecommendationRequest, is_safe_by_default, possible, recommend,
+    AffinityPatch, CostObjective, DEFAULT_LEAST_GAIN, MoveRestrictions, RecommendError,
+    Recommendation, RecommendationRequest, SmallGain, is_safe_by_default, possible, recommend,
 };
 use longhaul_rescheduler::traffic::{CallerPattern, IgnoredCallers, TrafficGraph};
 use longhaul_rescheduler::workload_locations::WorkloadLocations;
 
+use super::delays_in_force::delays_in_force;
 use super::recommendation_output::print_warning;
 use super::{TrafficSourceArgs, traffic_plot};
 use crate::cli::json_option::JsonOutputArgs;
@@ -26,7 +27,6 @@ use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage;
 use longhaul_core::units::Span;
 use longhaul_kubernetes::kubectl::Kubectl;
-use longhaul_kubernetes::workloads::measured_delays;
 use longhaul_matrix::DelayMatrix;
 use longhaul_policies::placement::Placer;
 
@@ -126,7 +126,10 @@ pub(super) struct PlacementAdvice {
     pub(super) traffic: TrafficGraph,
     pub(super) ignored: IgnoredCallers,
     delays: Option<DelayMatrix>,
+    /// The time of the `delays`, unless they are from a file.
+    pub(super) measured_at: Option<SystemTime>,
     pub(super) recommendation: Recommendation,
+    pub(super) small_gain: Option<SmallGain>,
     /// A better plan that needs blocked moves.
     pub(super) possible: Option<Recommendation>,
     /// The options of `kubectl` that choose the same cluster and namespace.
@@ -235,25 +238,11 @@ fn print_commands(
     if found.moves.is_empty() {
         return Ok(());
     }
-    let served = advice.snapshot.served_workloads();
-    let entry = found
-        .entries
-        .iter()
-        .find_map(|name| served.get(name.as_str()));
-    // No probe waits for a workload that nothing calls, such as a queue worker.
-    let is_called = found.moves.iter().any(|step| {
-        let mut edges = advice.traffic.edges.keys();
-        edges.any(|(_, to)| to.local() == Some(step.workload.as_str()))
-    });
-    let mut probe = entry
-        .filter(|service| is_called && service.accepts_probes())
-        .map_or("--judge".to_owned(), |service| {
-            format!("--probe {}/", service.metadata.name)
-        });
+    let mut flags = "--judge".to_owned();
     if found.safety().is_safe() {
-        probe.push_str(" --no-trade-offs");
+        flags.push_str(" --no-trade-offs");
     }
-    probe.push_str(data_flags);
+    flags.push_str(data_flags);
     let command = format!(
         "longhaul move {}",
         args.as_flags(&advice.snapshot.namespace)
@@ -270,19 +259,19 @@ fn print_commands(
     writeln!(out, "\nTo carry out the moves:")?;
     if let Some(folder) = saved {
         let file = quoted(&folder.join(SAVED).to_string_lossy());
-        writeln!(out, "  {command} --recommendation {file} {probe}")?;
+        writeln!(out, "  {command} --recommendation {file} {flags}")?;
     } else if is_ambiguous {
         writeln!(
             out,
             "  The choice of replica matters, so repeat this command with --save DIR, and then run:"
         )?;
-        writeln!(out, "  {command} --recommendation DIR/{SAVED} {probe}")?;
+        writeln!(out, "  {command} --recommendation DIR/{SAVED} {flags}")?;
     } else {
         write!(out, "  {command}")?;
         for step in &found.moves {
             write!(out, " {} {} {}", step.workload, step.from, step.to)?;
         }
-        writeln!(out, " {probe}")?;
+        writeln!(out, " {flags}")?;
     }
     if !found.safety().is_safe() {
         writeln!(
@@ -330,10 +319,12 @@ impl PlacementAdvice {
             *by != CostObjective::Zones || options.delays.is_none(),
             "--by zones does not use delays; remove --matrix"
         );
-        let delays = match options.delays {
-            None if *by != CostObjective::Zones => measured_delays(kubectl)?,
-            given => given,
+        let measured = match options.delays {
+            None if *by != CostObjective::Zones => delays_in_force(kubectl)?,
+            _ => None,
         };
+        let measured_at = measured.as_ref().map(|measured| measured.measured_at);
+        let delays = options.delays.or(measured.map(|measured| measured.matrix));
         let restrictions = MoveRestrictions {
             pinned: pin
                 .iter()
@@ -353,14 +344,16 @@ impl PlacementAdvice {
             restrictions: &restrictions,
         };
         let limit = options.within.map_or(SEARCH_TIME, Span::as_duration);
-        let recommendation = recommend(request, &mut *options.placer, &timer(limit))?;
+        let mut recommendation = recommend(request, &mut *options.placer, &timer(limit))?;
         let possible = possible(
             request,
             &recommendation,
             &restrictions,
             &mut *options.placer,
             &timer(limit),
-        )?;
+        )?
+        .filter(|found| found.is_worthwhile(*by, DEFAULT_LEAST_GAIN));
+        let small_gain = recommendation.withdraw_small_gain(*by, &snapshot);
         recommendation
             .notes
             .iter()
@@ -370,11 +363,13 @@ impl PlacementAdvice {
             patch: options
                 .is_rollout
                 .then(|| AffinityPatch::new(&snapshot, &traffic, &recommendation)),
+            small_gain,
             possible,
             snapshot,
             traffic,
             ignored,
             delays,
+            measured_at,
             recommendation,
         })
     }

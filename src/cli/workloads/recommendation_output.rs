@@ -1,11 +1,15 @@
 //! A recommendation as text and as JSON.
 
 use std::io::{self, Write};
+use std::time::Duration;
 
 use longhaul_core::shell_quoting::quoted;
 use longhaul_rescheduler::cluster::MoveBlocker;
 use longhaul_rescheduler::moves::MoveImpact;
-use longhaul_rescheduler::recommend::{CostUnit, MoveDetails, Recommendation, RecommendedMove};
+use longhaul_rescheduler::recommend::{
+    CostUnit, DEFAULT_LEAST_GAIN, MIN_GAIN_MS, MoveDetails, Recommendation, RecommendedMove,
+    SmallGain,
+};
 use serde_json::{Value, json};
 
 use super::place::PlacementAdvice;
@@ -54,6 +58,14 @@ impl PlacementAdvice {
             self.traffic.origin(),
             100.0 * found.unassigned
         )?;
+        if let Some(at) = self.measured_at {
+            let age = Duration::from_secs(at.elapsed().unwrap_or_default().as_secs());
+            writeln!(
+                out,
+                "delays measured {} ago",
+                humantime::format_duration(age)
+            )?;
+        }
         if let Some(ms) = found.response_ms {
             writeln!(
                 out,
@@ -62,7 +74,10 @@ impl PlacementAdvice {
             )?;
         }
         writeln!(out, "{}\n", self.costs())?;
-        print_moves(found, self.patch.is_some(), out)?;
+        match &self.small_gain {
+            Some(small) => print_small_gain(small, &found.unit, out)?,
+            None => print_moves(found, self.patch.is_some(), out)?,
+        }
         for warning in self.warnings() {
             print_warning(&warning, out)?;
         }
@@ -244,6 +259,7 @@ impl PlacementAdvice {
             "namespace": self.snapshot.namespace,
             "source": self.traffic.source,
             "seconds": self.traffic.window.as_secs(),
+            "delaysMeasuredAt": self.measured_at.map(|at| humantime::format_rfc3339_seconds(at).to_string()),
             "unassigned": found.unassigned,
             "complete": !self.traffic.is_incomplete,
             "cost": found.unit.to_string(),
@@ -260,6 +276,7 @@ impl PlacementAdvice {
             "lengthened": lengthened(found),
             "safe": found.safety().is_safe(),
             "tradeOff": trade_off,
+            "tooSmall": self.small_gain.as_ref().map(|small| json!({"moves": small.moves, "gain": small.gain.expected})),
             "ignoreCallers": self.ignored.ignore_callers,
             "countCollectors": self.ignored.count_collectors,
             "accompanying": self.accompanying().map(|(step, _)| step).collect::<Vec<_>>(),
@@ -278,6 +295,28 @@ fn lengthened(found: &Recommendation) -> Value {
         .iter()
         .map(|[from, to]| json!({"from": from, "to": to}))
         .collect()
+}
+
+fn print_small_gain(small: &SmallGain, unit: &CostUnit, out: &mut dyn Write) -> io::Result<()> {
+    let moves: Vec<String> = (small.moves.iter())
+        .map(|step| format!("{} from {} to {}", step.workload, step.from, step.to))
+        .collect();
+    let floor = match unit.symbol() {
+        "ms" => format!(" and {MIN_GAIN_MS} ms"),
+        _ => String::new(),
+    };
+    let why = format!(
+        "the best moves would save {}, which is too little; the minimum is {} %{floor}. They are \
+         {}.",
+        unit.range(small.gain),
+        100.0 * DEFAULT_LEAST_GAIN,
+        moves.join(", ")
+    );
+    writeln!(
+        out,
+        "{}",
+        hanging("Nothing is worth moving: ", &why, 2, COLUMNS)
+    )
 }
 
 fn print_trade_off(found: &Recommendation, out: &mut dyn Write) -> io::Result<()> {

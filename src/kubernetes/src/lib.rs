@@ -22,6 +22,7 @@ pub mod cluster;
 mod cluster_ip_delays;
 #[cfg(feature = "cluster")]
 mod connectivity_monitor;
+mod delay_changes;
 mod delay_lifetime;
 #[cfg(feature = "cluster")]
 mod delay_verification;

@@ -120,6 +120,7 @@ impl FromStr for KubernetesVersion {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ManifestOptions {
     pub image: String,
+    /// Time between measurements. With zero, it follows the number of nodes.
     pub interval: Span,
     pub scheduler_image: String,
     /// The scheduler extender's mode and placement policy, in that order.
@@ -138,7 +139,7 @@ pub const DEFAULT_SCHEDULER_IMAGE: &str = "registry.k8s.io/kube-scheduler:v1.34.
 
 /// The text in the manifests that is replaced with the configured image.
 pub(crate) const IMAGE: &str = concat!("image: longhaul:", env!("CARGO_PKG_VERSION"));
-const INTERVAL: &str = "--interval=600s";
+const REFRESH_COMMAND: &str = "[refresh, ";
 const SCHEDULER_IMAGE: &str = "image: registry.k8s.io/kube-scheduler:v1.34.0";
 const HTTP_TIMEOUT: &str = "httpTimeout: 200ms";
 const SCHEDULER: &str = "--mode=score, --policy=argmax";
@@ -148,11 +149,15 @@ const CONFIGURATION: &str = "longhaul.dev/configuration: ";
 /// Renders all objects of a manifest set as one multi-document YAML stream.
 pub fn manifests(set: ManifestSet, options: &ManifestOptions) -> String {
     let [mode, policy] = &options.scheduler;
+    let refresh = match options.interval {
+        Span::ZERO => REFRESH_COMMAND.to_owned(),
+        interval => format!("{REFRESH_COMMAND}--interval={interval}, "),
+    };
     let text = set
         .files()
         .join("---\n")
         .replace(IMAGE, &image_field(&options.image))
-        .replace(INTERVAL, &format!("--interval={}", options.interval))
+        .replace(REFRESH_COMMAND, &refresh)
         .replace(SCHEDULER_IMAGE, &image_field(&options.scheduler_image))
         .replace(SCHEDULER, &format!("--mode={mode}, --policy={policy}"))
         .replace(HTTP_TIMEOUT, &format!("httpTimeout: {}", options.patience))
@@ -287,7 +292,7 @@ mod tests {
         let images = text.matches("image: \"registry.example/longhaul:1\"");
         assert_eq!(images.count(), 2);
         assert_eq!(text.matches("--interval=90s").count(), 1);
-        assert!(!text.contains(IMAGE) && !text.contains("=600s"));
+        assert!(!text.contains(IMAGE));
     }
 
     #[test]

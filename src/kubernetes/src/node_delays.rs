@@ -119,6 +119,10 @@ pub struct NodeDelaysStatus {
     /// The time, RFC 3339, before which an agent that applies the delays renews this status.
     #[serde(default)]
     pub valid_until: Option<String>,
+    /// The time, RFC 3339, at which the agent last changed the delays, apart from the steps of a
+    /// timeline.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changed_at: Option<String>,
     /// The status conditions `Accepted`, `Applied`, `Effective` and `Interrupted`.
     #[serde(default)]
     pub conditions: Vec<Condition>,

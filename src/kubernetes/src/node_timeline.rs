@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use serde::{Deserialize, Serialize};
 
 use crate::delay_lifetime::instant;
-use crate::node_delays::{NodeDelaysSpec, Path};
+use crate::node_delays::{NodeDelaysSpec, Path, UnvalidatedNodeDelays};
 use crate::serde_units;
 use crate::spec_parsing::SpecError;
 use longhaul_agent::protocol::{ReplayRequest, ReplayResumption, ReplayStep};
@@ -15,6 +15,9 @@ use longhaul_core::units::Span;
 use longhaul_network::intended::NodeRules;
 use longhaul_shaping::timeline::{RepeatCount, ReplaySchedule};
 use longhaul_shaping::{BackendChoice, PacketSelector, Row, RowChange, RowPath, StoredRules};
+
+/// The difference between two starts that counts as none. Times of creation are whole seconds.
+const MAX_SKEW: Duration = Duration::from_secs(1);
 
 /// Delays of a node that change over time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -269,7 +272,6 @@ pub(crate) fn row_at(replay: &ReplayResumption, now: SystemTime) -> Result<Row, 
 }
 
 /// Returns the time from `now` until the next step of a replay, if there is one.
-#[cfg_attr(not(feature = "cluster"), allow(dead_code))]
 pub(crate) fn time_to_next_step(replay: &ReplayResumption, now: SystemTime) -> Option<Duration> {
     let order = &replay.order;
     let now_ns = unix_nanos(now);
@@ -282,6 +284,62 @@ pub(crate) fn time_to_next_step(replay: &ReplayResumption, now: SystemTime) -> O
     Some(Duration::from_nanos(due_ns.saturating_sub(now_ns)))
 }
 
+/// Returns the time at which the step began that a replay has at `now`.
+pub(crate) fn last_step_at(replay: &ReplayResumption, now: SystemTime) -> Option<SystemTime> {
+    let order = &replay.order;
+    let latest = order.latest(replay.start_realtime_ns, unix_nanos(now));
+    if latest == 0 {
+        return None;
+    }
+
+    let mut switches = order.pace.switches_from(order.steps.instants(), latest);
+    let start = UNIX_EPOCH + Duration::from_nanos(replay.start_realtime_ns);
+    Some(start + switches.next()?.at.as_duration())
+}
+
+/// Returns the nodes whose running timeline is out of step with that of most nodes, each with the
+/// distance.
+pub(crate) fn out_of_step(
+    objects: &[UnvalidatedNodeDelays],
+    now: SystemTime,
+) -> Vec<(&str, Duration)> {
+    let mut timelines: BTreeMap<_, Vec<(&str, ReplayResumption)>> = BTreeMap::new();
+    for object in objects.iter().filter(|object| object.is_active(now)) {
+        if let Ok(Ok(Some(replay))) = object.spec.as_ref().map(NodeDelaysSpec::replay) {
+            let key = (replay.order.name.clone(), replay.order.steps.instants());
+            let nodes = timelines.entry(key).or_default();
+            nodes.push((&object.metadata.name, replay));
+        }
+    }
+
+    let mut apart = Vec::new();
+    for mut nodes in timelines.into_values() {
+        nodes.sort_by_key(|(_, replay)| replay.start_realtime_ns);
+        let (_, usual) = &nodes[(nodes.len() - 1) / 2];
+        for (name, replay) in &nodes {
+            let is_running = [usual, replay].map(|own| time_to_next_step(own, now).is_some());
+            let distance = phase_distance(usual, replay);
+            if is_running.contains(&true) && distance > MAX_SKEW {
+                apart.push((*name, distance));
+            }
+        }
+    }
+    apart
+}
+
+/// Returns the time by which the steps of two replays of one timeline are apart.
+fn phase_distance(a: &ReplayResumption, b: &ReplayResumption) -> Duration {
+    let offset = a.start_realtime_ns.abs_diff(b.start_realtime_ns);
+    let pace = a.order.pace;
+    Duration::from_nanos(match pace.length.map(Span::as_nanos) {
+        // Whole passes do not matter unless the timeline ends.
+        Some(length @ 1..) if pace.repeat == RepeatCount::Forever && pace.until.is_none() => {
+            (offset % length).min(length - offset % length)
+        }
+        _ => offset,
+    })
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
@@ -289,8 +347,8 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::ValidatedSpec;
     use crate::spec_parsing::parse_spec;
-    use crate::{UnvalidatedNodeDelays, ValidatedSpec};
     use longhaul_core::units::{Delay, Probability};
     use longhaul_shaping::Impairment;
 
@@ -311,6 +369,32 @@ mod tests {
             "spec": {"permanent": true, "timeline": timeline},
         });
         UnvalidatedNodeDelays::read(object).unwrap().spec.unwrap()
+    }
+
+    #[test]
+    fn node_that_started_at_another_time_is_out_of_step() {
+        let start = instant(CREATED).unwrap();
+        let apart = |repeat: Value, later: u64, elapsed: u64| {
+            let objects = [("a", 0), ("b", later), ("c", 0)].map(|(name, offset)| {
+                let created = humantime::format_rfc3339(start + Duration::from_secs(offset));
+                let mut timeline = timeline();
+                timeline["repeat"] = repeat.clone();
+                let object = json!({
+                    "metadata": {"name": name, "creationTimestamp": created.to_string()},
+                    "spec": {"permanent": true, "timeline": timeline},
+                });
+                UnvalidatedNodeDelays::read(object).unwrap()
+            });
+            let found = out_of_step(&objects, start + Duration::from_secs(elapsed));
+            let lines = found.iter().map(|(name, by)| format!("{name} {by:?}"));
+            lines.collect::<String>()
+        };
+
+        assert_eq!(apart(json!("forever"), 38, 900), "b 8s");
+        assert_eq!(apart(json!("forever"), 1, 900), "");
+        assert_eq!(apart(json!("forever"), 60, 900), "");
+        assert_eq!(apart(json!(2), 30, 55), "b 30s");
+        assert_eq!(apart(json!(2), 8, 900), "");
     }
 
     #[test]

@@ -1,10 +1,11 @@
-//! Chooses the peers that each node measures. Performs no I/O.
+//! Chooses the peers that each node measures, and how often. Performs no I/O.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use super::node_latencies::Peer;
+use longhaul_core::units::Span;
 
 /// Size of the largest cluster that is measured as a full mesh and whose matrix fits into a
 /// `ConfigMap`.
@@ -21,6 +22,19 @@ const PEERS_PER_SIDE: usize = 32;
 pub struct MeasuringAgent {
     pub node: String,
     pub address: IpAddr,
+}
+
+/// Returns the time between measurements. Their results grow with the square of the number of
+/// `nodes`, and so must the interval, to spare the API server.
+#[cfg_attr(not(feature = "cluster"), allow(dead_code))]
+pub(crate) fn default_interval(nodes: usize) -> Span {
+    Span::from_secs(match nodes {
+        ..=20 => 20,
+        21..=50 => 30,
+        51..=100 => 120,
+        101..=200 => 300,
+        _ => 600,
+    })
 }
 
 /// Returns each node's peers, sorted by name.
@@ -76,6 +90,17 @@ mod tests {
         MeasuringAgent {
             node: node.to_owned(),
             address: [10, 244, 0, last].into(),
+        }
+    }
+
+    #[test]
+    fn default_interval_leaves_time_for_the_probes_and_spares_the_api_server() {
+        for nodes in 2..=MAX_FULL_MESH_NODES {
+            let seconds = default_interval(nodes).as_duration().as_secs_f64();
+            let probing = nodes as f64 * 11.0 * 0.02;
+            assert!(2.0 * probing < seconds, "{nodes}");
+            assert!((nodes * nodes) as f64 / seconds <= 150.0, "{nodes}");
+            assert!(nodes > 50 || seconds <= 30.0, "{nodes}");
         }
     }
 

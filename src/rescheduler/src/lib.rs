@@ -37,6 +37,7 @@ pub mod credentials;
 mod curl_client;
 pub mod http_client;
 mod kubernetes_events;
+pub mod measured_delays;
 pub mod moves;
 pub mod probe;
 pub mod recommend;

@@ -1,6 +1,7 @@
 //! `apply --refresh` on a cluster whose nodes die, return and join. The contract has the rest.
 
 use std::fs;
+use std::time::SystemTime;
 
 use longhaul_harness::contract::{fastest_ms, uniform_matrix};
 use serde_json::Value;
@@ -39,6 +40,12 @@ fn assert_news(cluster: &Cluster, command: &str, code: i32, news: &[&str]) {
     );
 }
 
+/// Returns the time at which the delays of n2 last changed, according to its agent.
+fn changed_at(cluster: &Cluster) -> SystemTime {
+    let time = cluster.kubectl("get nodedelays n2 --output=jsonpath={.status.changedAt}");
+    humantime::parse_rfc3339(time.trim()).unwrap()
+}
+
 fn nodes_are_served_while_one_is_dead(cluster: &Cluster) {
     let names = ["n1", "n2", "n3", "n4"];
     let matrix = file(&uniform_matrix(&names, 10.0));
@@ -47,6 +54,13 @@ fn nodes_are_served_while_one_is_dead(cluster: &Cluster) {
         matrix.path().display()
     );
     cluster.longhaul(&refresh).succeeded();
+    let first_change = changed_at(cluster);
+    // Times in objects are whole seconds.
+    cluster.eventually("a second has passed", || {
+        first_change.elapsed().is_ok_and(|age| age.as_secs() >= 1)
+    });
+    cluster.longhaul(&refresh.replace("1h", "2h")).succeeded();
+    assert_eq!(changed_at(cluster), first_change);
     let partition = "partition --kube n3 n1 --for 1h";
     cluster.longhaul(partition).succeeded();
 
@@ -54,6 +68,7 @@ fn nodes_are_served_while_one_is_dead(cluster: &Cluster) {
     fs::write(matrix.path(), uniform_matrix(&names, 30.0)).unwrap();
     assert_news(cluster, &refresh, 1, &["lost: `n3`"]);
     assert_round_trip(cluster, "n1", "n2", 60.0);
+    assert!(changed_at(cluster) > first_change);
     cluster.within(180, "the cluster notices the loss", || {
         cluster.kubectl("get node n3").contains("NotReady")
     });

@@ -142,6 +142,7 @@ pub(super) fn status(
     let is_valid = accepted.status == "True";
     let mut status = NodeDelaysStatus {
         observed_generation: generation,
+        changed_at: before.changed_at.clone(),
         conditions: vec![accepted, applied],
         ..NodeDelaysStatus::default()
     };
@@ -187,6 +188,7 @@ pub(super) fn renewed(
 
     status.valid_until.clone_from(&before.valid_until);
     let is_urgent = status.observed_generation != before.observed_generation
+        || status.changed_at != before.changed_at
         || status.conditions.len() != before.conditions.len()
         || status
             .conditions

@@ -93,9 +93,9 @@ struct AgentArgs {
 
 #[derive(Debug, Args)]
 struct RefreshArgs {
-    /// Time between measurements
-    #[arg(long, default_value = "10m", value_parser = time(INTERVALS[0], INTERVALS[1]))]
-    interval: Span,
+    /// Time between measurements [default: by the number of nodes, from 20s to 10m]
+    #[arg(long, value_parser = time(INTERVALS[0], INTERVALS[1]))]
+    interval: Option<Span>,
     /// Probes per pair of nodes in each measurement
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     probes: u32,

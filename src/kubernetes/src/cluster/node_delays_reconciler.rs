@@ -9,6 +9,7 @@ use longhaul_agent::hold_request;
 use longhaul_agent::protocol::ReplayResumption;
 use longhaul_network::intended::{Expiry, Rules};
 use longhaul_shaping::Row;
+use longhaul_shaping::RowPath;
 use serde_json::json;
 use tokio::sync::watch;
 
@@ -18,6 +19,7 @@ use super::delay_status::{
     DelayInterruptions, DelayState, renewed, status, stopped_at, update_pause,
 };
 use super::node_resource_watch::{follow, objects};
+use super::status_conditions::rfc3339;
 use super::timeout_client::{ConflictPolicy, ThrottlingPolicy, client, is_answer, patch_status};
 use crate::connectivity_monitor::ConnectivityMonitor;
 use crate::delay_lifetime::resolved_spec;
@@ -25,7 +27,7 @@ use crate::delay_verification::VerificationOutcome;
 use crate::node_delays::{
     DELAYS_KIND, NodeDelays, NodeDelaysSpec, NodeDelaysStatus, ValidatedSpec,
 };
-use crate::node_timeline::time_to_next_step;
+use crate::node_timeline::{NodeTimeline, time_to_next_step};
 use crate::spec_parsing::{SpecError, parse_spec};
 use crate::testbeds::NODE_DELAYS_TOKEN;
 
@@ -86,6 +88,13 @@ struct DesiredState {
     update_pause: Duration,
 }
 
+#[derive(PartialEq)]
+struct DelayContent {
+    paths: Vec<RowPath>,
+    timeline: Option<NodeTimeline>,
+    next_rule_end: Option<SystemTime>,
+}
+
 impl DesiredState {
     fn from_object(object: &DynamicObject) -> Self {
         let status = object.data.get("status").cloned();
@@ -115,6 +124,23 @@ impl DesiredState {
         let mut rules = Rules::newest([&row]).ok()?;
         rules.expire(Expiry::at(now), None);
         rules.next_expiry().map(Expiry::time)
+    }
+
+    /// Returns the parts of the spec that decide the delays at `now`. Its expiry is none of them.
+    fn content(&self, now: SystemTime) -> Option<DelayContent> {
+        let Ok(ValidatedSpec::Delay(row, ..)) = self.task(now) else {
+            return None;
+        };
+        let timeline = self.spec.as_ref().ok()?.timeline.clone();
+        Some(DelayContent {
+            paths: if timeline.is_some() {
+                Vec::new()
+            } else {
+                row.paths
+            },
+            timeline,
+            next_rule_end: self.next_rule_end(now),
+        })
     }
 
     /// Returns the time until the delays or one of their rules expire.
@@ -158,6 +184,8 @@ struct NodeDelaysReconciler<'a> {
     interrupted_since: Option<(SystemTime, Instant)>,
     verification: Option<(Instant, Row, VerificationOutcome)>,
     next_rule_end: Option<SystemTime>,
+    /// The applied delays, and the time at which they last changed.
+    applied: Option<(Option<DelayContent>, SystemTime)>,
     /// True until this agent has applied delays for the first time.
     is_first: bool,
 }
@@ -188,6 +216,7 @@ impl<'a> NodeDelaysReconciler<'a> {
             interrupted_since: None,
             verification: None,
             next_rule_end: None,
+            applied: None,
             is_first: true,
         }
     }
@@ -203,6 +232,7 @@ impl<'a> NodeDelaysReconciler<'a> {
                 .map(DesiredState::from_object);
             let Some(desired) = desired else {
                 self.session.release();
+                self.applied = None;
                 self.interrupted_since = None;
                 object.changed().await?;
                 continue;
@@ -289,8 +319,14 @@ impl<'a> NodeDelaysReconciler<'a> {
         let generation = desired.version.1;
         let mut status = status(state, &self.interruptions, generation, now, &desired.status);
         if !is_held {
+            self.applied = None;
             return status;
         }
+
+        let content = desired.content(now);
+        self.applied.take_if(|(applied, _)| *applied != content);
+        let (_, changed_at) = self.applied.get_or_insert((content, now));
+        status.changed_at = Some(rfc3339(*changed_at));
 
         if let Some(progress) = self.session.progress()
             && let Some(last) = progress.last

@@ -16,20 +16,72 @@ use std::time::SystemTime;
 use serde_json::Value;
 
 use longhaul_matrix::DelayMatrix;
-use longhaul_rescheduler::api::{ApiClient, ApiError, list};
+use longhaul_rescheduler::api::{ApiClient, ApiError, list, list_map};
+use longhaul_rescheduler::measured_delays::MeasuredDelays;
 
+use crate::delay_changes::{is_outdated, last_change};
+use crate::latency_matrix::measured_at;
+use crate::node_delays::DELAYS_PLURAL;
+use crate::node_latencies::LatenciesObject;
 use crate::{GROUP, PLURAL, VERSION, latencies, read_row};
+
+fn measurements(api: &dyn ApiClient) -> Result<Vec<LatenciesObject>, ApiError> {
+    let objects: Vec<Value> = match list(api, &format!("/apis/{GROUP}/{VERSION}/{PLURAL}")) {
+        Err(ApiError::NotFound(_)) => return Ok(Vec::new()),
+        objects => objects?,
+    };
+    Ok(objects
+        .iter()
+        .filter_map(|object| read_row(object).0)
+        .collect())
+}
 
 /// Returns the delay matrix that the `measure` manifest set has published, if it is installed and
 /// has one.
 pub fn measured_delays(api: &dyn ApiClient) -> Result<Option<DelayMatrix>, ApiError> {
-    let objects: Vec<Value> = match list(api, &format!("/apis/{GROUP}/{VERSION}/{PLURAL}")) {
-        Err(ApiError::NotFound(_)) => return Ok(None),
-        objects => objects?,
+    Ok(latencies(&measurements(api)?, SystemTime::now()).matrix)
+}
+
+/// Like [`measured_delays`], with the facts that a decision needs about their age.
+pub fn dated_delays(api: &dyn ApiClient) -> Result<Option<MeasuredDelays>, ApiError> {
+    let mut objects = measurements(api)?;
+    let now = SystemTime::now();
+    let Some(matrix) = latencies(&objects, now).matrix else {
+        return Ok(None);
     };
-    let objects: Vec<_> = objects
-        .iter()
-        .filter_map(|object| read_row(object).0)
-        .collect();
-    Ok(latencies(&objects, SystemTime::now()).matrix)
+    objects.retain(|object| {
+        matrix
+            .names()
+            .iter()
+            .any(|own| own.as_str() == object.node())
+    });
+    let intervals = objects.iter().map(|own| own.spec.interval.as_duration());
+    let Some((measured_at, interval)) =
+        (objects.iter().filter_map(measured_at).min()).zip(intervals.max())
+    else {
+        return Ok(None);
+    };
+
+    let path = format!("/apis/{GROUP}/{VERSION}/{DELAYS_PLURAL}");
+    let (change, blind_spot) = match list_map(api, &path, |object| last_change(object, now)) {
+        Ok(changes) => (changes.into_iter().flatten().max(), None),
+        Err(ApiError::NotFound(_)) => (None, None),
+        // The roles of earlier releases lack this right.
+        Err(error @ ApiError::Forbidden(_)) => {
+            let why = format!(
+                "cannot tell whether the delays have changed since their measurement; apply the \
+                 manifests of this version: {error}"
+            );
+            (None, Some(why))
+        }
+        Err(error) => return Err(error),
+    };
+
+    Ok(Some(MeasuredDelays {
+        matrix,
+        measured_at,
+        interval,
+        outdated_by: change.filter(|change| is_outdated(measured_at, *change)),
+        blind_spot,
+    }))
 }

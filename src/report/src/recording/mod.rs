@@ -23,7 +23,7 @@ mod segments;
 mod tests;
 
 pub use alarms::AlarmState;
-pub(crate) use alarms::{Change, EndedAlarm, Trouble};
+pub(crate) use alarms::{Change, EndedAlarm, Symptom};
 pub use builder::{Analysis, HistoryBuilder};
 pub use history::{
     Bucket, DelayChange, DelaySpread, History, Incident, IncidentKind, IncidentState, LossEpisode,

@@ -5,7 +5,7 @@ use longhaul_core::message::Message;
 use super::sentences::{self, MAX_NAMED};
 use crate::number_format::{counted, delay_text};
 use crate::recording::{
-    AlarmState, Analysis, Change, EndedAlarm, History, IncidentKind, Recency, Trouble,
+    AlarmState, Analysis, Change, EndedAlarm, History, IncidentKind, Recency, Symptom,
 };
 use crate::time_format::TimeFormat;
 
@@ -73,11 +73,11 @@ fn line(history: &History, change: &Change) -> Option<String> {
 }
 
 fn ended(alarm: &EndedAlarm, times: TimeFormat) -> String {
-    let event = match alarm.trouble {
-        Trouble::Delay { .. } => "longer delay",
-        Trouble::Loss { .. } => "loss",
-        Trouble::Outage => "outage",
-        Trouble::Gap => "gap (not measured)",
+    let event = match alarm.symptom {
+        Symptom::Delay { .. } => "longer delay",
+        Symptom::Loss { .. } => "loss",
+        Symptom::Outage => "outage",
+        Symptom::Gap => "gap (not measured)",
     };
     let text = format!(
         "{}: {event}, {}",

@@ -280,16 +280,6 @@ impl ServicePort {
 }
 
 impl Service {
-    /// Returns `false` if the first port is declared as HTTP/2, which probes do not use.
-    pub fn accepts_probes(&self) -> bool {
-        self.spec.ports.first().is_none_or(|port| {
-            let protocol = port.app_protocol.as_deref().unwrap_or(&port.name);
-            !["grpc", "http2", "h2c"]
-                .iter()
-                .any(|name| protocol.contains(name))
-        })
-    }
-
     /// Returns the cluster IPs, starting with the primary one. A headless Service has none.
     pub fn addresses(&self) -> impl Iterator<Item = IpAddr> {
         let primary = &self.spec.cluster_ip;

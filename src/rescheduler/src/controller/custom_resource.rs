@@ -9,7 +9,9 @@ use longhaul_core::sanitize::short;
 use crate::cluster::ClusterSnapshot;
 use crate::moves::AffinityMode;
 use crate::moves::rollback::WorkloadCheckpoint;
-use crate::recommend::{CostObjective, MoveSafety, RecommendedMove, is_safe_by_default};
+use crate::recommend::{
+    CostObjective, DEFAULT_LEAST_GAIN, MoveSafety, RecommendedMove, is_safe_by_default,
+};
 use crate::time::{DurationWithUnit, Timestamp};
 use crate::traffic::IgnoredCallers;
 use crate::traffic::prometheus::MetricQueries;
@@ -113,7 +115,7 @@ impl Default for Trigger {
             window: DurationWithUnit::seconds(300),
             target: None,
             cool_down: DurationWithUnit::seconds(900),
-            least_gain: 0.1,
+            least_gain: DEFAULT_LEAST_GAIN,
         }
     }
 }

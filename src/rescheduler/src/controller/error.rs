@@ -5,6 +5,7 @@ use longhaul_policies::placement;
 
 use crate::api::ApiError;
 use crate::credentials::CredentialsError;
+use crate::measured_delays::OutdatedDelays;
 use crate::recommend::RecommendError;
 use crate::traffic::TrafficError;
 
@@ -33,6 +34,8 @@ pub(super) enum PeriodicCheckError {
     /// A probe is too slow for its slot. Holds a description.
     #[error("{0}")]
     SlowProbe(String),
+    #[error(transparent)]
+    Outdated(#[from] OutdatedDelays),
     #[error(transparent)]
     Parameter(#[from] ParameterError),
     #[error(transparent)]

@@ -5,7 +5,6 @@
 //! a restart is stored in the `Rescheduler`'s status.
 
 mod custom_resource;
-mod delay_smoothing;
 mod entry_probes;
 mod error;
 mod metrics;

@@ -12,7 +12,6 @@ use longhaul_policies::parameters::Parameters;
 use longhaul_policies::placement::{self, Placer, Setting};
 
 use super::custom_resource::{MoveRound, Spec, Status};
-use super::delay_smoothing::RecentDelays;
 use super::entry_probes::EntryProbes;
 use super::error::PeriodicCheckError;
 use super::round_evaluation::EntryHealth;
@@ -20,9 +19,10 @@ use super::round_planner::{NamespaceMeasurements, NamespaceObservation, RoundPla
 use crate::api::{ApiClient, ApiError};
 use crate::cluster::ClusterSnapshot;
 use crate::http_client::HttpsClient;
+use crate::measured_delays::MeasuredDelays;
 use crate::moves::rollback::WorkloadCheckpoint;
 use crate::probe::{ProbeRequest, ProbeSample, ProbeSeries, Prober};
-use crate::recommend::{Recommendation, RecommendationRequest, possible, recommend};
+use crate::recommend::{CostObjective, Recommendation, RecommendationRequest, possible, recommend};
 use crate::time::Timestamp;
 use crate::traffic::prometheus::{MetricQueries, MetricReadings, PrometheusClient};
 use crate::traffic::{self, TrafficError, TrafficGraph};
@@ -58,7 +58,7 @@ pub trait TrafficAndDelaySource {
         probes: Option<usize>,
     ) -> Result<TrafficGraph, TrafficError>;
     /// Returns the latest measured delays.
-    fn delays(&self) -> Result<Option<DelayMatrix>, ApiError>;
+    fn delays(&self) -> Result<Option<MeasuredDelays>, ApiError>;
     fn probe(&self, request: ProbeRequest) -> Box<dyn ProbeSeries>;
     /// Evaluates the operator's own queries.
     fn metrics(
@@ -75,7 +75,7 @@ pub struct DataSources<'a> {
     /// The Prometheus server to query. If `None`, the traffic agents are used.
     pub prometheus: Option<&'a PrometheusClient>,
     /// Returns the latest measured delays.
-    pub delays: &'a (dyn Fn() -> Result<Option<DelayMatrix>, ApiError> + Sync),
+    pub delays: &'a (dyn Fn() -> Result<Option<MeasuredDelays>, ApiError> + Sync),
     /// The client for probes with TLS.
     pub https: HttpsClient,
 }
@@ -91,7 +91,7 @@ impl TrafficAndDelaySource for DataSources<'_> {
         traffic::observe(api, self.prometheus, snapshot, window, probes)
     }
 
-    fn delays(&self) -> Result<Option<DelayMatrix>, ApiError> {
+    fn delays(&self) -> Result<Option<MeasuredDelays>, ApiError> {
         (self.delays)()
     }
 
@@ -124,7 +124,6 @@ pub(super) struct NamespaceMonitor<'a> {
     probes: EntryProbes,
     /// The time of the last query of a mesh, and the responses that it reported.
     reported: Option<(Timestamp, Option<ResponseStats>)>,
-    delays: RecentDelays,
 }
 
 impl<'a> NamespaceMonitor<'a> {
@@ -141,7 +140,6 @@ impl<'a> NamespaceMonitor<'a> {
             observed_since: now,
             probes: EntryProbes::default(),
             reported: None,
-            delays: RecentDelays::default(),
         }
     }
 
@@ -348,7 +346,8 @@ impl<'a> NamespaceMonitor<'a> {
             .evidence
             .add_traffic(&snapshot, &traffic, judged);
         measurements.has_traffic = true;
-        let latest = self.source.delays()?;
+        let measured = self.source.delays()?;
+        let delays = measured.as_ref().map(|measured| &measured.matrix);
         // Calls between the workloads include retries, so they do not measure the load.
         let arriving = traffic.arriving_at(&entries);
         let responses = if self.is_probing() {
@@ -361,16 +360,20 @@ impl<'a> NamespaceMonitor<'a> {
             responses,
             load: arriving.calls.or(arriving.bytes()).unwrap_or_default()
                 / traffic.window.as_secs_f64().max(1.0),
-            delay_ms: latest.as_ref().map_or(0.0, mean_delay_ms),
+            delay_ms: delays.map_or(0.0, mean_delay_ms),
         });
-        let delays = latest.map(|latest| self.delays.add(latest, window, now));
         if let Some(why) = measurements.evidence.overlong_probe() {
             return Err(PeriodicCheckError::SlowProbe(why));
+        }
+        if spec.by != CostObjective::Zones
+            && let Some(measured) = &measured
+        {
+            measured.check()?;
         }
         let request = RecommendationRequest {
             snapshot: &snapshot,
             traffic: &traffic,
-            delays: delays.as_ref(),
+            delays,
             objective: spec.by,
             entries: &entries,
             restrictions: &rounds.restrictions(&entries),
@@ -392,6 +395,7 @@ impl<'a> NamespaceMonitor<'a> {
             )?;
         }
         found.notes.extend(traffic.notes);
+        found.notes.extend(measured.and_then(|own| own.blind_spot));
         measurements.checkpoints = checkpoints(&found, &snapshot);
         Ok(found)
     }

@@ -1,7 +1,6 @@
 //! Decides when a round of moves starts and continues. Performs no I/O.
 
 use longhaul_core::units::{Moment, Span};
-use longhaul_policies::placement::Cost;
 use longhaul_policies::placement::trade::rescheduling_trigger::{Rule, Trigger};
 
 use super::custom_resource::{Mode, MoveRound, RecentMove, RecommendationStatus, Spec, Status};
@@ -11,7 +10,7 @@ use super::withheld_gain::describe_trade_off;
 use crate::kubernetes_events::KubernetesEvent;
 use crate::moves::Phase;
 use crate::moves::rollback::WorkloadCheckpoint;
-use crate::recommend::{CostObjective, MoveSafety, Recommendation, RecommendedMove};
+use crate::recommend::{MIN_GAIN_MS, MoveSafety, Recommendation, RecommendedMove};
 use crate::time::Timestamp;
 use crate::verdict::{Evidence, MeasurementWindow, ResponseStats};
 
@@ -28,9 +27,6 @@ pub(super) const LAST_ROUND: &str = "LastRoundKept";
 pub(super) const DEGRADED: &str = "Degraded";
 
 const MAX_ROLLBACKS: u32 = 2;
-/// The minimum time saved per request that justifies moves, if the objective is calls times
-/// round-trip time.
-const MIN_GAIN_MS: f64 = 1.0;
 
 /// The result of observing a namespace.
 #[derive(Debug)]
@@ -231,6 +227,10 @@ impl<'a> RoundPlanner<'a> {
                 let notes = recommendation.notes.join("; ");
                 status.set_condition(READY, true, "Observing", &notes, self.now);
             }
+            // The next measurement ends this state.
+            Err(PeriodicCheckError::Outdated(_)) => {
+                status.set_condition(READY, true, "Observing", "", self.now);
+            }
             Err(cause) => {
                 status.set_condition(READY, false, "CannotObserve", &cause.to_string(), self.now);
             }
@@ -250,6 +250,9 @@ impl<'a> RoundPlanner<'a> {
             .filter(|condition| condition.status == "True")
         {
             return Err(("EntryFailing", degraded.message.clone()));
+        }
+        if let Err(PeriodicCheckError::Outdated(cause)) = &observation.recommendation {
+            return Err(("Measuring", cause.to_string()));
         }
         let Ok(recommendation) = &observation.recommendation else {
             return Err((
@@ -331,10 +334,7 @@ impl<'a> RoundPlanner<'a> {
 
     /// Returns `true` if a recommendation gains enough for a round.
     pub(super) fn is_worth(&self, found: &Recommendation) -> bool {
-        let is_tiny =
-            self.spec.by == CostObjective::Calls && found.before - found.after < MIN_GAIN_MS;
-        let [before, after] = [found.before, found.after].map(Cost::from_kb_ms);
-        !found.moves.is_empty() && !is_tiny && self.trigger().is_worth(before, after)
+        found.is_worthwhile(self.spec.by, self.spec.trigger.least_gain)
     }
 
     /// Checks that `TraDE`'s trigger fires and that the recommended moves reach the minimum gain,

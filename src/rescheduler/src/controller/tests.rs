@@ -1,8 +1,6 @@
 //! Tests of the controller's decisions in simulated time.
 #![allow(clippy::unwrap_used)]
 
-use std::time::Duration;
-
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
@@ -11,12 +9,12 @@ use longhaul_matrix::DelayMatrix;
 use longhaul_policies::placement::NO_DEADLINE;
 
 use super::custom_resource::{Spec, Status};
-use super::delay_smoothing::RecentDelays;
 use super::namespace_monitor::checkpoints;
 use super::round_planner::{
     LAST_ROUND, MOVING, NamespaceMeasurements, NamespaceObservation, RoundPlanner,
 };
 use crate::cluster::ClusterSnapshot;
+use crate::measured_delays::OutdatedDelays;
 use crate::moves::Phase;
 use crate::moves::rollback::RollbackProgress;
 use crate::recommend::{RecommendationRequest, recommend};
@@ -49,6 +47,8 @@ struct Simulation {
     moves: Vec<String>,
     /// The workload whose moves are refused.
     refused: &'static str,
+    /// The delays have changed since their measurement.
+    is_outdated: bool,
 }
 
 impl Simulation {
@@ -64,6 +64,7 @@ impl Simulation {
             delays: delays(3, |_, _| 20_000),
             second: 0,
             refused: "",
+            is_outdated: false,
             moves: Vec::new(),
         }
     }
@@ -101,9 +102,17 @@ impl Simulation {
             has_traffic: true,
             ..NamespaceMeasurements::default()
         };
+        let outdated = OutdatedDelays {
+            changed_at: at(self.second).0,
+            interval: std::time::Duration::from_secs(20),
+        };
         rounds.check(&NamespaceObservation {
             measurements,
-            recommendation: found.map_err(Into::into),
+            recommendation: if self.is_outdated {
+                Err(outdated.into())
+            } else {
+                found.map_err(Into::into)
+            },
             is_full: self.second >= 300,
         });
         let reason = rounds.status.condition(MOVING).unwrap().reason.clone();
@@ -260,7 +269,21 @@ fn harmful_moves_are_rolled_back_and_not_repeated() {
     assert_eq!(simulation.run(100, 80.0), ["Settling", "Suspended"]);
 }
 
-/// `cart` cannot move to n1, where `front` runs, and n2, n3 and n4 are equally far from n1.
+#[test]
+fn change_of_the_delays_needs_two_new_checks() {
+    let mut simulation = Simulation::new(&json!({}));
+    assert_eq!(simulation.run(9, 80.0), ["Settling"]);
+
+    simulation.is_outdated = true;
+    assert_eq!(simulation.run(3, 80.0), ["Measuring"]);
+    assert_eq!(simulation.moves, [""; 0]);
+
+    simulation.is_outdated = false;
+    assert_eq!(simulation.run(2, 80.0), ["Confirming", "RoundStarted"]);
+}
+
+/// `cart` cannot move to n1, where `front` runs, and n2, n3 and n4 are equally far from n1. The
+/// noise is just below the minimum gain.
 #[test]
 fn noisy_delays_cause_no_moves() {
     let mut simulation = Simulation::new(&json!({}));
@@ -270,12 +293,10 @@ fn noisy_delays_cause_no_moves() {
     simulation.snapshot.deploy("cart", &["n2"], &json!({}));
     simulation.edges = "front,cart,1,1,600";
     let mut rng = ChaCha8Rng::seed_from_u64(1);
-    let mut recent = RecentDelays::default();
     let mut reasons = Vec::new();
     for _ in 0..200 {
-        let noise: Vec<u64> = (0..16).map(|_| rng.random_range(18_000..=22_000)).collect();
-        let measured = delays(4, |from, to| noise[4 * from.min(to) + from.max(to)]);
-        simulation.delays = recent.add(measured, Duration::from_secs(300), at(simulation.second));
+        let noise: Vec<u64> = (0..16).map(|_| rng.random_range(19_100..=20_900)).collect();
+        simulation.delays = delays(4, |from, to| noise[4 * from.min(to) + from.max(to)]);
         reasons.push(simulation.check(80.0));
     }
     assert!(reasons.iter().any(|reason| reason == "GainTooSmall"));

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_matrix::DelayMatrix;
 use parking_lot::Mutex;
 use rand::RngExt;
 
@@ -13,6 +12,7 @@ use super::server::Server;
 use crate::api::{ApiClient, ApiError};
 use crate::cluster::ClusterSnapshot;
 use crate::controller::TrafficAndDelaySource;
+use crate::measured_delays::MeasuredDelays;
 use crate::probe::schedule::Slot;
 use crate::probe::{ProbeRequest, ProbeSample, ProbeSeries};
 use crate::statistics::Moments;
@@ -256,8 +256,14 @@ impl TrafficAndDelaySource for Server {
         readings
     }
 
-    fn delays(&self) -> Result<Option<DelayMatrix>, ApiError> {
-        Ok(Some(delays(3, |_, _| ROUND_TRIP_MS * 500)))
+    fn delays(&self) -> Result<Option<MeasuredDelays>, ApiError> {
+        Ok(Some(MeasuredDelays {
+            matrix: delays(3, |_, _| ROUND_TRIP_MS * 500),
+            measured_at: at(0).0,
+            interval: Duration::from_secs(20),
+            outdated_by: None,
+            blind_spot: None,
+        }))
     }
 
     fn probe(&self, _: ProbeRequest) -> Box<dyn ProbeSeries> {

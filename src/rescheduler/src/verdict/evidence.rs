@@ -105,6 +105,12 @@ impl Evidence {
             .is_some_and(|users| users.responses.is_some())
     }
 
+    /// Returns the mean response time of the users' own requests, in milliseconds.
+    pub(crate) fn user_mean_ms(&self) -> Option<f64> {
+        let responses = self.users.as_ref()?.responses?;
+        (responses.good > 0.0).then_some(responses.mean_ms)
+    }
+
     pub(crate) fn entries(&self) -> &[String] {
         self.users.as_ref().map_or(&[], |users| &users.entries)
     }

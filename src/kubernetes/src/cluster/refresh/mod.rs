@@ -33,7 +33,7 @@ use crate::latency_matrix::latencies;
 use crate::node_latencies::{
     GROUP, KIND, LatenciesObject, NodeLatencies, NodeLatenciesSpec, VERSION, read_row,
 };
-use crate::peer_selection::{MAX_FULL_MESH_NODES, MeasuringAgent, peers_of};
+use crate::peer_selection::{MAX_FULL_MESH_NODES, MeasuringAgent, default_interval, peers_of};
 
 /// Pause between two refreshes while measurements are missing.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -50,7 +50,7 @@ const PAUSE_PER_AGENT: Duration = Duration::from_millis(200);
 const MAX_METRICS_AGE: Duration = Duration::from_secs(180);
 
 /// Runs the refresh loop forever. Errors are logged and retried after a short pause.
-pub(super) async fn run(client: Client, interval: Span, probes: u32) -> anyhow::Result<()> {
+pub(super) async fn run(client: Client, interval: Option<Span>, probes: u32) -> anyhow::Result<()> {
     let removals = removals(&client);
     let mut refresh = RefreshController {
         slices: None,
@@ -62,7 +62,7 @@ pub(super) async fn run(client: Client, interval: Span, probes: u32) -> anyhow::
         objects: Api::all_with(client.clone(), &ApiResource::erase::<NodeLatencies>(&())),
         outputs: OutputPublisher::new(client.clone(), interval),
         client,
-        interval,
+        given_interval: interval,
         probes,
     };
     let mut removals = pin!(removals);
@@ -88,7 +88,7 @@ struct RefreshController {
     /// Untyped API for `NodeLatencies` objects, so that invalid ones can be listed too.
     objects: Api<DynamicObject>,
     outputs: OutputPublisher,
-    interval: Span,
+    given_interval: Option<Span>,
     probes: u32,
 }
 
@@ -119,10 +119,14 @@ impl LatencyObjects {
 }
 
 impl RefreshController {
+    fn interval(&self) -> Span {
+        (self.given_interval).unwrap_or_else(|| default_interval(self.agents as usize))
+    }
+
     /// Refreshes once, then sleeps until the next refresh is due or the agents change.
     async fn tick(&mut self) {
         let pause = match self.refresh().await {
-            Ok(true) => MAX_PAUSE.min(self.interval.as_duration()),
+            Ok(true) => MAX_PAUSE.min(self.interval().as_duration()),
             Ok(false) => PAUSE,
             Err(error) => {
                 tracing::warn!(
@@ -200,7 +204,7 @@ impl RefreshController {
         let is_large = agents.len() > MAX_FULL_MESH_NODES;
         let since = SystemTime::now().duration_since(UNIX_EPOCH);
         let measurements =
-            since.unwrap_or_default().as_secs() / self.interval.as_duration().as_secs().max(1);
+            since.unwrap_or_default().as_secs() / self.interval().as_duration().as_secs().max(1);
         let wanted: BTreeMap<String, _> = peers_of(agents, measurements)
             .into_iter()
             .map(|(node, peers)| {
@@ -252,9 +256,9 @@ impl RefreshController {
     /// new peers, so the interval is only a fallback.
     fn agents_interval(&self, is_large: bool) -> Span {
         if is_large {
-            Span::from_nanos(3 * self.interval.as_nanos())
+            Span::from_nanos(3 * self.interval().as_nanos())
         } else {
-            self.interval
+            self.interval()
         }
     }
 

@@ -63,14 +63,16 @@ pub(super) struct OutputPublisher {
 }
 
 impl OutputPublisher {
-    pub(super) fn new(client: Client, interval: Span) -> Self {
+    pub(super) fn new(client: Client, interval: Option<Span>) -> Self {
         Self {
             config_maps: Api::default_namespaced(client.clone()),
             recorder: Recorder::new(client.clone(), "longhaul-refresh".into()),
             client,
             nodes: Vec::new(),
             nodes_listed_at: None,
-            label_cache_ttl: MAX_LABEL_AGE.min(interval).as_duration(),
+            label_cache_ttl: MAX_LABEL_AGE
+                .min(interval.unwrap_or(MAX_LABEL_AGE))
+                .as_duration(),
             missing: None,
             metrics: None,
             is_scraped: None,
@@ -285,7 +287,7 @@ impl OutputPublisher {
                 delays: &delays?,
                 undelayed: &undelayed,
                 pod_delays: &self.objects(&crate::cluster::pods::kind()).await,
-                with_pairs: matches!(with_pairs, Ok(Some(true))),
+                with_pairs: matches!(with_pairs, Ok(None | Some(true))),
                 now: SystemTime::now(),
             })?)
         } else {

@@ -34,7 +34,7 @@ use self::wakeups::WakeupRegistry;
 use self::webhook::TlsIdentity;
 use super::health_probes::answer_probes;
 use super::http_server::{TextResponse, any_address, serve};
-use crate::workloads::measured_delays;
+use crate::workloads::dated_delays;
 
 const WEBHOOK_PORT: u16 = 9443;
 const METRICS_PORT: u16 = 9100;
@@ -203,7 +203,7 @@ impl SharedState {
     fn control(&self, namespace: &str) {
         let sources = DataSources {
             prometheus: self.prometheus.as_ref(),
-            delays: &|| measured_delays(&self.api),
+            delays: &|| dated_delays(&self.api),
             https: https_client::probe,
         };
         let mut controller =

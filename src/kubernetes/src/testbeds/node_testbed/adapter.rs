@@ -8,6 +8,7 @@ use super::node_lookup::NodeLookup;
 use super::{NodeSelection, hosts};
 use crate::DELAYS_KIND;
 use crate::kubectl::{TESTBED, TestbedNode};
+use crate::node_timeline::out_of_step;
 use crate::testbeds::exempt_services::vital;
 use crate::testbeds::node_delays_client::{self, NodeDelaysClient, row_specs};
 use crate::testbeds::node_timeline_store::NodeTimelineStore;
@@ -82,6 +83,14 @@ impl NodeTestbedAdapter {
             kept: node_delays_client::lines(&objects),
             ..AdapterStatus::default()
         };
+        for (node, distance) in out_of_step(&objects, now) {
+            status.has_failed = true;
+            status.kept.push(format!(
+                "drift on `{node}`: its timeline is {} s out of step with the other nodes; store \
+                 it again, without --from-creation",
+                distance.as_secs()
+            ));
+        }
         status
             .kept
             .extend(pod_delays_objects::describe_active(&selection.kubectl)?);

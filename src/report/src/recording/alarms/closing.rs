@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::recovery::{self, Recovery};
-use super::{Alarm, AlarmState, Change, CheckedPath, EndedAlarm, Trouble, interval};
+use super::{Alarm, AlarmState, Change, CheckedPath, EndedAlarm, Symptom, interval};
 use crate::recording::builder::longest_silence;
 use crate::recording::{History, Period};
 
@@ -28,7 +28,7 @@ impl AlarmState {
             }
             for mut alarm in std::mem::take(&mut self.alarms_mut(path.ends).open) {
                 let recovery = recovery::follow(&mut alarm, path, history.end);
-                let key = (alarm.incident, alarm.trouble.index());
+                let key = (alarm.incident, alarm.symptom.index());
                 incidents.entry(key).or_default().push(Member {
                     path: index,
                     alarm,
@@ -67,11 +67,11 @@ impl AlarmState {
                 alarms.open.push(alarm);
                 continue;
             };
-            let until = &mut alarms.reported_until[alarm.trouble.index()];
+            let until = &mut alarms.reported_until[alarm.symptom.index()];
             *until = recovery.at.max(*until);
 
             let all = ended.get_or_insert_with(|| EndedAlarm {
-                trouble: alarm.trouble,
+                symptom: alarm.symptom,
                 paths: Vec::new(),
                 period: Period {
                     start: alarm.start,
@@ -102,7 +102,7 @@ impl AlarmState {
         for (from, receivers) in &mut self.paths {
             receivers.retain(|to, alarms| {
                 let is_present = present.contains(&[from.as_str(), to.as_str()]);
-                if !is_present && alarms.open.iter().any(|own| own.trouble != Trouble::Gap) {
+                if !is_present && alarms.open.iter().any(|own| own.symptom != Symptom::Gap) {
                     vanished.push([from.clone(), to.clone()]);
                 }
                 is_present

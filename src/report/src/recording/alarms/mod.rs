@@ -44,7 +44,7 @@ pub struct AlarmState {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct PathAlarms {
     open: Vec<Alarm>,
-    /// The end of the last reported incident of each kind of [`Trouble`].
+    /// The end of the last reported incident of each kind of [`Symptom`].
     reported_until: [Duration; 4],
 }
 
@@ -52,7 +52,7 @@ struct PathAlarms {
 struct Alarm {
     /// The number that the alarms of one incident share.
     incident: u64,
-    trouble: Trouble,
+    symptom: Symptom,
     start: Duration,
     reported_at: Duration,
     /// The last time at which the detector saw the incident go on.
@@ -66,20 +66,20 @@ impl Alarm {
     /// repetitions share one alarm.
     fn is_damped(&self) -> bool {
         self.is_recurring
-            && matches!(self.trouble, Trouble::Delay { before, during } if during < SLIGHT_RISE * before)
+            && matches!(self.symptom, Symptom::Delay { before, during } if during < SLIGHT_RISE * before)
     }
 }
 
 /// The kind and size of an alarm. Delays are milliseconds, and a loss is a fraction.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Trouble {
+pub(crate) enum Symptom {
     Delay { before: f64, during: f64 },
     Loss { loss: f64 },
     Outage,
     Gap,
 }
 
-impl Trouble {
+impl Symptom {
     /// Returns `None` for a finding that is never wrong.
     fn from_finding(finding: &Finding) -> Option<Self> {
         Some(match finding.kind {
@@ -135,7 +135,7 @@ pub(crate) enum Change<'a> {
 
 #[derive(Debug)]
 pub(crate) struct EndedAlarm {
-    pub trouble: Trouble,
+    pub symptom: Symptom,
     pub paths: Vec<[String; 2]>,
     pub period: Period,
     /// The delay of the first path after a rise.

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::recovery::{MIN_CLEAN_SAMPLES, is_lost_by_chance, is_still_lossy};
-use super::{Alarm, AlarmState, Change, CheckedPath, PathAlarms, Trouble, interval};
+use super::{Alarm, AlarmState, Change, CheckedPath, PathAlarms, Symptom, interval};
 use crate::recording::builder::longest_silence;
 use crate::recording::delay::ALARMING_RISE;
 use crate::recording::finding::{Finding, NEW_NORMAL};
@@ -81,40 +81,40 @@ impl AlarmState {
         let members = incident.paths.iter().zip(&incident.findings);
         for ((&path, finding), &standing) in members.zip(standings) {
             let path = &paths[path];
-            let Some(trouble) = Trouble::from_finding(finding) else {
+            let Some(symptom) = Symptom::from_finding(finding) else {
                 continue;
             };
             let has_ended = finding.state == IncidentState::Ended;
             let is_covered = matches!(standing, Standing::Covered(_));
             // The sentence also names the paths whose own loss proves nothing yet.
-            let is_named = is_new && matches!(trouble, Trouble::Loss { .. });
+            let is_named = is_new && matches!(symptom, Symptom::Loss { .. });
             if standing != Standing::New && !is_covered && !is_named {
                 continue;
             }
 
             // The path may be merely slower than the others to show a reported incident.
             let joined = known
-                .filter(|alarm| trouble.is_gradual() && finding.period.start <= alarm.reported_at);
+                .filter(|alarm| symptom.is_gradual() && finding.period.start <= alarm.reported_at);
             let is_late =
-                joined.is_some() || trouble.is_gradual() && has_ended && is_partly_reported;
+                joined.is_some() || symptom.is_gradual() && has_ended && is_partly_reported;
             is_news |= standing == Standing::New && !is_late;
 
             let number = joined.map_or(self.incidents, |alarm| alarm.incident);
             let alarms = self.alarms_mut(path.ends);
-            let previous = alarms.reported_until[trouble.index()];
+            let previous = alarms.reported_until[symptom.index()];
             let alarm = Alarm {
                 incident: number,
-                trouble,
+                symptom,
                 start: finding.period.start,
                 reported_at: history.end,
                 confirmed_at: history.end,
                 is_recurring: !previous.is_zero() && finding.period.start < previous + RECURRENCE,
             };
             if finding.kind == IncidentKind::Left {
-                alarms.open.retain(|alarm| alarm.trouble == Trouble::Gap);
+                alarms.open.retain(|alarm| alarm.symptom == Symptom::Gap);
             }
             if has_ended {
-                let until = &mut alarms.reported_until[trouble.index()];
+                let until = &mut alarms.reported_until[symptom.index()];
                 *until = finding.period.end.max(*until);
             }
             if !is_covered && (!has_ended || is_still_lossy(path.samples, finding)) {
@@ -132,17 +132,17 @@ impl AlarmState {
     }
 
     fn standing(&self, history: &History, path: &CheckedPath, finding: &Finding) -> Standing {
-        let Some(trouble) = Trouble::from_finding(finding) else {
+        let Some(symptom) = Symptom::from_finding(finding) else {
             return Standing::Ignored;
         };
         // A sample from the future makes every other path look stopped.
-        if finding.is_weak || self.is_ahead && trouble == Trouble::Gap {
+        if finding.is_weak || self.is_ahead && symptom == Symptom::Gap {
             return Standing::Ignored;
         }
 
         let alarms = self.alarms(path.ends);
         let mut open = alarms.into_iter().flat_map(|alarms| &alarms.open);
-        if let Some(alarm) = open.find(|alarm| alarm.covers(path, finding, trouble)) {
+        if let Some(alarm) = open.find(|alarm| alarm.covers(path, finding, symptom)) {
             return Standing::Covered(*alarm);
         }
         if is_too_fresh(history, path.samples, finding)
@@ -155,7 +155,7 @@ impl AlarmState {
         }
 
         let Period { start, end } = finding.period;
-        let reported_until = alarms.map(|alarms| alarms.reported_until[trouble.index()]);
+        let reported_until = alarms.map(|alarms| alarms.reported_until[symptom.index()]);
         let is_recent = if finding.state == IncidentState::Ended {
             end + DETECTION_LAG * interval(history) > self.checked_until
         } else {
@@ -181,18 +181,18 @@ impl PathAlarms {
     fn add(&mut self, mut alarm: Alarm, path: &CheckedPath, finding: &Finding) {
         if finding.state == IncidentState::Ended {
             let since_start = within(path.samples, period(nanos(alarm.start), u64::MAX));
-            alarm.trouble = Trouble::Loss {
+            alarm.symptom = Symptom::Loss {
                 loss: mean_loss(since_start).unwrap_or(1.0),
             };
         }
 
         let is_same_spell = |other: &&mut Alarm| {
             other.reported_at == alarm.reported_at
-                && other.trouble.is_loss()
-                && alarm.trouble.is_loss()
+                && other.symptom.is_loss()
+                && alarm.symptom.is_loss()
         };
         match self.open.iter_mut().find(is_same_spell) {
-            Some(other) if other.trouble == Trouble::Outage && alarm.trouble != Trouble::Outage => {
+            Some(other) if other.symptom == Symptom::Outage && alarm.symptom != Symptom::Outage => {
                 *other = Alarm {
                     start: other.start.min(alarm.start),
                     ..alarm
@@ -206,27 +206,27 @@ impl PathAlarms {
 
 impl Alarm {
     /// Returns `true` if a finding is the incident of this alarm, or adds little to it.
-    pub(super) fn covers(&self, path: &CheckedPath, finding: &Finding, found: Trouble) -> bool {
+    pub(super) fn covers(&self, path: &CheckedPath, finding: &Finding, found: Symptom) -> bool {
         let Period { start, end } = finding.period;
         if end <= self.start {
             return false;
         }
         let is_later = start > self.reported_at;
 
-        match (self.trouble, found) {
-            (Trouble::Delay { during: known, .. }, Trouble::Delay { during, .. }) => {
+        match (self.symptom, found) {
+            (Symptom::Delay { during: known, .. }, Symptom::Delay { during, .. }) => {
                 let is_normal = nanos(start.saturating_sub(self.start)) >= NEW_NORMAL;
                 !is_later || (!is_normal || self.is_damped()) && during < FURTHER_RISE * known
             }
             // The margin allows for the few probes with which an episode is first measured.
-            (Trouble::Loss { loss: known }, Trouble::Loss { loss }) => {
+            (Symptom::Loss { loss: known }, Symptom::Loss { loss }) => {
                 !is_later || loss < 3.0 * known + 0.05
             }
-            (Trouble::Loss { loss }, Trouble::Outage) => {
+            (Symptom::Loss { loss }, Symptom::Outage) => {
                 is_lost_by_chance(within(path.samples, finding.period), loss)
             }
-            (Trouble::Outage, Trouble::Outage | Trouble::Loss { .. })
-            | (Trouble::Gap, Trouble::Gap) => true,
+            (Symptom::Outage, Symptom::Outage | Symptom::Loss { .. })
+            | (Symptom::Gap, Symptom::Gap) => true,
             _ => false,
         }
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use longhaul_core::units::Delay;
 
-use super::{Alarm, CheckedPath, Trouble};
+use super::{Alarm, CheckedPath, Symptom};
 use crate::recording::IncidentState;
 use crate::recording::delay::ALARMING_RISE;
 use crate::recording::finding::{Finding, NEW_NORMAL};
@@ -50,19 +50,19 @@ pub(super) fn follow(alarm: &mut Alarm, path: &CheckedPath, now: Duration) -> Op
     let first = (path.samples).partition_point(|sample| sample.at < nanos(alarm.start));
     let since_start = path.samples[first..].iter().copied();
 
-    if alarm.trouble == Trouble::Gap {
+    if alarm.symptom == Symptom::Gap {
         let sample = since_start.into_iter().find(Sample::is_measured)?;
         return Some(Recovery::new(&sample, true));
     }
-    if alarm.trouble == Trouble::Outage {
+    if alarm.symptom == Symptom::Outage {
         let samples: Vec<Sample> = since_start.filter(Sample::is_measured).collect();
         return after_outage(alarm, &samples);
     }
 
-    let own: Vec<(&Finding, Trouble)> = (path.findings.iter())
-        .filter_map(|finding| Some((finding, Trouble::from_finding(finding)?)))
+    let own: Vec<(&Finding, Symptom)> = (path.findings.iter())
+        .filter_map(|finding| Some((finding, Symptom::from_finding(finding)?)))
         .filter(|(finding, found)| {
-            found.index() == alarm.trouble.index() && alarm.covers(path, finding, *found)
+            found.index() == alarm.symptom.index() && alarm.covers(path, finding, *found)
         })
         .collect();
     let has_fallen = path
@@ -72,16 +72,16 @@ pub(super) fn follow(alarm: &mut Alarm, path: &CheckedPath, now: Duration) -> Op
     let has_ended =
         has_fallen || (own.iter()).any(|(finding, _)| finding.state == IncidentState::Ended);
 
-    let recovery = match alarm.trouble {
-        Trouble::Delay { before, during } => {
+    let recovery = match alarm.symptom {
+        Symptom::Delay { before, during } => {
             let samples: Vec<Sample> = since_start.filter(Sample::has_delay).collect();
             after_rise(alarm, &samples, [before, during], has_ended)
         }
-        Trouble::Loss { loss } => {
+        Symptom::Loss { loss } => {
             let samples: Vec<Sample> = since_start.filter(Sample::has_loss).collect();
             after_loss(alarm, &samples, loss)
         }
-        Trouble::Outage | Trouble::Gap => None,
+        Symptom::Outage | Symptom::Gap => None,
     };
 
     // The detector has the last word while it sees the incident go on.
@@ -89,16 +89,16 @@ pub(super) fn follow(alarm: &mut Alarm, path: &CheckedPath, now: Duration) -> Op
         (alarm.is_damped() || recovery.is_none_or(|recovery| finding.period.start < recovery.at))
             && match finding.state {
                 IncidentState::Wrong => true,
-                IncidentState::Tolerated => !has_fallen && is_comparable(alarm.trouble, *found),
+                IncidentState::Tolerated => !has_fallen && is_comparable(alarm.symptom, *found),
                 IncidentState::Ended => false,
             }
     });
     let Some((_, found)) = ongoing else {
         return recovery;
     };
-    alarm.trouble = match (alarm.trouble, found) {
-        (Trouble::Delay { before, .. }, Trouble::Delay { during, .. }) if during > before => {
-            Trouble::Delay { before, during }
+    alarm.symptom = match (alarm.symptom, found) {
+        (Symptom::Delay { before, .. }, Symptom::Delay { during, .. }) if during > before => {
+            Symptom::Delay { before, during }
         }
         _ => found,
     };
@@ -108,9 +108,9 @@ pub(super) fn follow(alarm: &mut Alarm, path: &CheckedPath, now: Duration) -> Op
 
 /// Returns `true` if the loss of a finding that has ended goes on after it, as on a flapping link.
 pub(super) fn is_still_lossy(samples: &[Sample], finding: &Finding) -> bool {
-    let least = match Trouble::from_finding(finding) {
-        Some(Trouble::Outage) => HEAVY_LOSS,
-        Some(Trouble::Loss { loss }) => REMAINDER * loss,
+    let least = match Symptom::from_finding(finding) {
+        Some(Symptom::Outage) => HEAVY_LOSS,
+        Some(Symptom::Loss { loss }) => REMAINDER * loss,
         _ => return false,
     };
     let later = samples.partition_point(|sample| sample.at < nanos(finding.period.end));
@@ -130,7 +130,7 @@ fn highest_normal(before: f64, during: f64) -> f64 {
 /// Returns `true` for a fall that undoes the rise of an alarm. The detector names one if the rise
 /// has become normal.
 fn is_fall_back(alarm: &Alarm, finding: &Finding) -> bool {
-    let (Trouble::Delay { before, during }, Some(change)) = (alarm.trouble, finding.delay_change())
+    let (Symptom::Delay { before, during }, Some(change)) = (alarm.symptom, finding.delay_change())
     else {
         return false;
     };
@@ -139,13 +139,13 @@ fn is_fall_back(alarm: &Alarm, finding: &Finding) -> bool {
         && change.after.as_millis_f64() <= highest_normal(before, during)
 }
 
-/// Returns `true` unless the trouble that is `found` is a mere remainder of the `known` one.
-fn is_comparable(known: Trouble, found: Trouble) -> bool {
+/// Returns `true` unless the symptom that is `found` is a mere remainder of the `known` one.
+fn is_comparable(known: Symptom, found: Symptom) -> bool {
     match (known, found) {
-        (Trouble::Delay { before, during }, Trouble::Delay { during: level, .. }) => {
+        (Symptom::Delay { before, during }, Symptom::Delay { during: level, .. }) => {
             level > highest_normal(before, during)
         }
-        (Trouble::Loss { loss: known }, Trouble::Loss { loss }) => loss > 2.0 * REMAINDER * known,
+        (Symptom::Loss { loss: known }, Symptom::Loss { loss }) => loss > 2.0 * REMAINDER * known,
         _ => true,
     }
 }
@@ -161,7 +161,7 @@ fn after_outage(alarm: &mut Alarm, samples: &[Sample]) -> Option<Recovery> {
 
     // A path may return in the middle of a sample, so one is too few.
     if is_explained_by(&samples[end..=end]) && is_explained_by(samples.get(end + 1..end + 2)?) {
-        alarm.trouble = Trouble::Loss {
+        alarm.symptom = Symptom::Loss {
             loss: mean_loss(&samples[..end + 2])?,
         };
         return None;

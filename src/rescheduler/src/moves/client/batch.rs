@@ -71,6 +71,8 @@ pub struct BatchEvaluation {
     /// The probes' mean response time. It is `None` only without probes.
     pub before_ms: Option<f64>,
     pub measured_gain_ms: Option<f64>,
+    /// The fall of the users' own mean response time, if it could be sampled.
+    pub user_gain_ms: Option<f64>,
     /// The moves that a blocked rollback has not reversed, in the order in which to reverse them.
     #[serde(skip)]
     pub unreversed: Vec<WorkloadCheckpoint>,
@@ -232,12 +234,12 @@ impl MoveBatch<'_> {
     }
 
     /// Observes the application after the moves, and for longer if the result is inconclusive.
-    /// Returns the verdict and the probes' mean response time.
+    /// Returns the verdict and its evidence.
     fn observe(
         &mut self,
         monitor: &BatchMonitor<'_>,
         done: usize,
-    ) -> Result<(Finding, Option<f64>), MoveError> {
+    ) -> Result<(Finding, Evidence), MoveError> {
         let start = self.clock.now() + SETTLE_TIME;
         let mut window = monitor.sensors.window;
         loop {
@@ -250,7 +252,7 @@ impl MoveBatch<'_> {
             let Some(mut after) = monitor.measure(start, window, &|| monitor.burst().is_some())
             else {
                 let burst = monitor.burst().ok_or(MoveError::NotJudged)?;
-                return Ok(((RollbackVerdict::Failing, burst), None));
+                return Ok(((RollbackVerdict::Failing, burst), Evidence::default()));
             };
             monitor.complete(&mut after, start);
             let finding = match self.find_unready(&monitor.checkpoints)? {
@@ -266,8 +268,7 @@ impl MoveBatch<'_> {
                 || window >= EXTENDED_WINDOW
                 || monitor.before.gap().is_some()
             {
-                let responses = after.responses().filter(|found| found.good > 0.0);
-                return Ok((finding, responses.map(|found| found.mean_ms)));
+                return Ok((finding, after));
             }
             window = EXTENDED_WINDOW;
         }
@@ -279,12 +280,15 @@ impl MoveBatch<'_> {
         moves: &[MoveRecord],
         done: usize,
     ) -> Result<BatchEvaluation, MoveError> {
-        let ((mut verdict, mut message), after_ms) = self.observe(monitor, done)?;
+        let ((mut verdict, mut message), after) = self.observe(monitor, done)?;
         if monitor.is_stranded && verdict == RollbackVerdict::Inconclusive {
             verdict = RollbackVerdict::Slower;
             message = format!("the moves are safe only together, and one failed; {message}");
         }
         let before_ms = monitor.before.responses().map(|found| found.mean_ms);
+        let responses = after.responses().filter(|found| found.good > 0.0);
+        let after_ms = responses.map(|found| found.mean_ms);
+        let user_means = monitor.before.user_mean_ms().zip(after.user_mean_ms());
         let mut evaluation = BatchEvaluation {
             outcome: if verdict == RollbackVerdict::Kept {
                 BatchOutcome::Kept
@@ -294,6 +298,7 @@ impl MoveBatch<'_> {
             message,
             before_ms: (!monitor.sensors.probes.is_empty()).then_some(before_ms.unwrap_or(0.0)),
             measured_gain_ms: before_ms.zip(after_ms).map(|(old, new)| old - new),
+            user_gain_ms: user_means.map(|(old, new)| old - new),
             unreversed: Vec::new(),
         };
         if !verdict.is_harmful() {

@@ -1,0 +1,43 @@
+//! [`MeasuredDelays`]: the delays between the nodes, with the time of their measurement.
+
+use std::time::{Duration, SystemTime};
+
+use longhaul_matrix::DelayMatrix;
+
+#[derive(Debug, Clone)]
+pub struct MeasuredDelays {
+    pub matrix: DelayMatrix,
+    /// The start of the oldest measurement in the matrix.
+    pub measured_at: SystemTime,
+    /// The time between two measurements.
+    pub interval: Duration,
+    /// The time of a change of the delays that the measurement does not show yet.
+    pub outdated_by: Option<SystemTime>,
+    /// The reason why such changes are unknown, if they are.
+    pub blind_spot: Option<String>,
+}
+
+/// The delays in force have not been measured yet.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error(
+    "the delays changed at {}, and the last measurement is older than that; they are measured \
+     every {}",
+    humantime::format_rfc3339_seconds(*changed_at),
+    humantime::format_duration(*interval)
+)]
+pub struct OutdatedDelays {
+    pub changed_at: SystemTime,
+    pub interval: Duration,
+}
+
+impl MeasuredDelays {
+    /// Fails unless the measurement shows the delays in force.
+    pub fn check(&self) -> Result<(), OutdatedDelays> {
+        self.outdated_by.map_or(Ok(()), |changed_at| {
+            Err(OutdatedDelays {
+                changed_at,
+                interval: self.interval,
+            })
+        })
+    }
+}
