@@ -8,8 +8,10 @@ use clap::{Args, Subcommand};
 use longhaul_rescheduler::api::parse_name;
 use longhaul_rescheduler::traffic::prometheus::{ClusterSelector, Endpoint};
 
-use longhaul_core::program::time;
+use super::NodeMap;
+use longhaul_core::program::{YEAR, time};
 use longhaul_core::units::Span;
+use longhaul_kubernetes::cron_job::{CronJob, DEFAULT_JOB_IMAGE, DEFAULT_SCHEDULE};
 use longhaul_kubernetes::pod_options::{PodOptions, Toleration};
 use longhaul_kubernetes::workloads::{PrometheusOptions, rescheduler_manifests, traffic_manifests};
 use longhaul_kubernetes::{
@@ -56,6 +58,18 @@ enum ManifestSetCommand {
         #[command(flatten)]
         image: ImageArg,
     },
+    /// Job that regularly applies a matrix to the nodes of `testbed`, and records a measurement
+    #[command(
+        name = "cronjob",
+        mut_arg("image", |arg| arg.default_value(DEFAULT_JOB_IMAGE).help("Container image with longhaul, kubectl and a shell")),
+        after_help = "\
+Example:
+  longhaul manifests cronjob | kubectl apply -f -
+  kubectl -n longhaul-cronjob create configmap matrix --from-file=matrix.csv=net.csv
+
+To build the CronJob's image, and to copy its recording, see docs/kubernetes/replay.md."
+    )]
+    CronJob(CronJobArgs),
     /// Agents that delay the packets of individual pods, from inside their network namespaces
     #[command(after_help = "Example:\n  longhaul manifests pods | kubectl apply -f -")]
     Pods {
@@ -121,6 +135,32 @@ enum ManifestSetCommand {
         #[command(flatten)]
         prometheus: PrometheusArgs,
     },
+}
+
+#[derive(Debug, Args)]
+struct CronJobArgs {
+    #[command(flatten)]
+    pods: ImageArg,
+    /// Times of the runs, in cron's syntax
+    #[arg(long, value_name = "TIMES", default_value = DEFAULT_SCHEDULE)]
+    schedule: String,
+    /// Time for which the delays outlast a run
+    #[arg(long = "for", value_name = "DURATION", default_value = "1h", value_parser = time(Span::from_secs(60), YEAR))]
+    duration: Span,
+    /// Mapping of matrix nodes to cluster nodes, as for `longhaul apply`
+    #[arg(long, value_name = "MAP", value_parser = |text: &str| text.parse::<NodeMap>().map(|_| text.to_owned()))]
+    map: Option<String>,
+}
+
+impl CronJobArgs {
+    fn job(&self) -> CronJob<'_> {
+        CronJob {
+            image: &self.pods.image,
+            schedule: &self.schedule,
+            duration: self.duration,
+            map: self.map.as_deref(),
+        }
+    }
 }
 
 #[derive(Debug, Args)]
@@ -201,6 +241,9 @@ pub(in super::super) fn run(args: &ManifestsArgs, out: &mut dyn Write) -> anyhow
             (ManifestSet::Measure, Some(image))
         }
         ManifestSetCommand::Testbed { image } => (ManifestSet::Testbed, Some(image)),
+        ManifestSetCommand::CronJob(job) => {
+            return print(&job.job().manifests(args.kubernetes)?, Some(&job.pods), out);
+        }
         ManifestSetCommand::Pods { image } => (ManifestSet::Pods, Some(image)),
         ManifestSetCommand::Scheduler {
             image,

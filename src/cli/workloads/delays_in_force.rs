@@ -1,17 +1,20 @@
 //! Waits for a measurement of the delays that are in force.
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use crate::cli::matrix::print_note;
 use longhaul_console::output;
+use longhaul_core::log::OrLog;
 use longhaul_core::message::{Message, Role};
 use longhaul_kubernetes::kubectl::Kubectl;
-use longhaul_kubernetes::workloads::dated_delays;
+use longhaul_kubernetes::workloads::{dated_delays, has_testbed, last_stored_change};
 use longhaul_rescheduler::measured_delays::{MeasuredDelays, OutdatedDelays};
 
 /// The longest interval between measurements for which a command waits.
 const MAX_INTERVAL: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const UNDATED: &str = "the delays may have been cleared, or applied without --for, since their \
+                       measurement; if so, pass the delays in force with --matrix";
 
 #[derive(Debug, thiserror::Error)]
 #[error("{0}. Try again later, or pass the delays in force with --matrix")]
@@ -21,11 +24,20 @@ pub(super) struct NotMeasuredYet(OutdatedDelays);
 /// and no new measurement comes soon.
 pub(super) fn delays_in_force(kubectl: &Kubectl) -> anyhow::Result<Option<MeasuredDelays>> {
     let start = Instant::now();
+    let started_at = SystemTime::now();
     let mut is_first = true;
     loop {
-        let Some(delays) = dated_delays(kubectl)? else {
+        let Some(mut delays) = dated_delays(kubectl)? else {
             return Ok(None);
         };
+        // `clear`, and a command that holds delays, leave no object with the time of their change.
+        if delays.changed_at.is_none() && has_testbed(kubectl)? {
+            if delays.interval <= MAX_INTERVAL {
+                delays.changed_at = Some(started_at);
+            } else {
+                delays.blind_spot.get_or_insert(UNDATED.to_owned());
+            }
+        }
         let Err(outdated) = delays.check() else {
             delays.blind_spot.iter().for_each(|note| print_note(note));
             return Ok(Some(delays));
@@ -36,9 +48,27 @@ pub(super) fn delays_in_force(kubectl: &Kubectl) -> anyhow::Result<Option<Measur
             return Err(NotMeasuredYet(outdated).into());
         }
         if std::mem::take(&mut is_first) {
-            let text = "the delays have changed; waiting for their next measurement";
+            let text = "waiting for the next measurement of the delays";
             output::eprint([Message::new(Role::Progress, text)]);
         }
         std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// Returns a function that tells whether the stored delays have changed since this call.
+pub(super) fn watch_for_change(kubectl: &Kubectl) -> impl Fn() -> bool {
+    // `delays_in_force` reports a failure of this first look-up.
+    let first = last_stored_change(kubectl).or_log("cannot read the stored delays");
+    move || {
+        first.is_some_and(|first| match last_stored_change(kubectl) {
+            Ok(last) => last != first,
+            // An error must not abandon a move or its rollback.
+            Err(error) => {
+                print_note(&format!(
+                    "cannot tell whether the delays have changed: {error}"
+                ));
+                false
+            }
+        })
     }
 }

@@ -18,7 +18,7 @@ use longhaul_rescheduler::recommend::RecommendedMove;
 use longhaul_rescheduler::time::DurationWithUnit;
 use serde_json::json;
 
-use super::delays_in_force::{NotMeasuredYet, delays_in_force};
+use super::delays_in_force::{NotMeasuredYet, delays_in_force, watch_for_change};
 use super::move_output::{print_drain_advice, print_impact};
 use super::move_probes::MoveProbeArgs;
 use super::place::PlacementAdvice;
@@ -321,6 +321,7 @@ impl MoveArgs {
         kubectl: &Kubectl,
         plan: &MovePlan,
         checks: &[PreflightResult],
+        has_new_delays: &dyn Fn() -> bool,
         out: &mut dyn Write,
     ) -> anyhow::Result<BatchReport> {
         if plan.moves.is_empty() {
@@ -367,6 +368,8 @@ impl MoveArgs {
             api: kubectl,
             namespace: &plan.namespace,
             clock: &SystemClock::default(),
+            has_new_delays,
+            depends_on_delays: self.no_trade_offs || self.workload.is_none(),
             // A closed output must not abandon a move or a rollback.
             progress: &mut |line| {
                 let _ = writeln!(out, "{line}");
@@ -430,6 +433,7 @@ pub(in crate::cli) fn run(args: &MoveArgs, out: &mut dyn Write) -> anyhow::Resul
     let kubectl = args.namespace.kubectl()?;
     let mut text = args.json.text(out);
     let plan = args.plan(&kubectl, &mut text)?;
+    let has_new_delays = watch_for_change(&kubectl);
     let (checks, trade_off) = args.check(&kubectl, &plan)?;
     let report = if let Some(why) = trade_off {
         let mut report = BatchReport::default();
@@ -438,7 +442,7 @@ pub(in crate::cli) fn run(args: &MoveArgs, out: &mut dyn Write) -> anyhow::Resul
     } else if checks.iter().any(|check| args.is_stopped_by(check)) {
         args.print_checks(&plan, &checks, &mut text)?
     } else {
-        args.carry_out(&kubectl, &plan, &checks, &mut text)?
+        args.carry_out(&kubectl, &plan, &checks, &has_new_delays, &mut text)?
     };
     args.print_report(&plan, &report, &mut text)?;
     text.flush()?;

@@ -1,16 +1,13 @@
 //! Dates the last change of the stored delays, which outdates earlier measurements. Performs no
 //! I/O.
 
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use serde_json::Value;
 
 use crate::delay_lifetime::instant;
 use crate::node_delays::UnvalidatedNodeDelays;
 use crate::node_timeline::last_step_at;
-
-/// The precision of the times in objects.
-const RESOLUTION: Duration = Duration::from_secs(1);
 
 /// Returns the last time up to `now` at which a `NodeDelays` object has changed its node's delays.
 /// A later expiry is no change.
@@ -38,11 +35,6 @@ pub(crate) fn last_change(object: Value, now: SystemTime) -> Option<SystemTime> 
         }
     }
     changes.into_iter().max()
-}
-
-/// Returns `true` if a measurement may have begun before a change.
-pub(crate) fn is_outdated(measured_at: SystemTime, change: SystemTime) -> bool {
-    measured_at < change + RESOLUTION
 }
 
 #[cfg(test)]

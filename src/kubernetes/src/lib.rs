@@ -22,6 +22,8 @@ pub mod cluster;
 mod cluster_ip_delays;
 #[cfg(feature = "cluster")]
 mod connectivity_monitor;
+#[doc(hidden)]
+pub mod cron_job;
 mod delay_changes;
 mod delay_lifetime;
 #[cfg(feature = "cluster")]

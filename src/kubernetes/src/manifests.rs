@@ -72,6 +72,9 @@ impl KubernetesVersion {
     /// The earliest release that longhaul supports.
     const EARLIEST: Self = Self(20);
 
+    /// The earliest release with version 1 of `CronJob`.
+    pub(crate) const WITH_CRON_JOBS: Self = Self(21);
+
     /// The earliest release with `pod-deletion-cost` and version 1 of the eviction API, which pod
     /// moves need.
     pub(crate) const WITH_MOVES: Self = Self(22);
@@ -168,7 +171,7 @@ pub fn manifests(set: ManifestSet, options: &ManifestOptions) -> String {
     with_configuration(&for_release(&text, options.release))
 }
 
-fn image_field(name: &str) -> String {
+pub(crate) fn image_field(name: &str) -> String {
     // Any JSON string is a valid YAML string.
     format!("image: {}", Value::from(name))
 }

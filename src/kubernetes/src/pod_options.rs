@@ -6,8 +6,8 @@ use serde::Serialize;
 use serde_json::json;
 
 /// A line that every pod template has.
-const NODE_SELECTOR: &str = "      nodeSelector: {kubernetes.io/os: linux}\n";
-const TOLERATIONS: &str = "      tolerations:\n";
+const NODE_SELECTOR: &str = "nodeSelector: {kubernetes.io/os: linux}\n";
+const TOLERATIONS: &str = "tolerations:\n";
 
 const EFFECTS: [&str; 3] = ["NoSchedule", "PreferNoSchedule", "NoExecute"];
 
@@ -73,6 +73,11 @@ impl PodOptions {
     }
 
     fn add_to_object(&self, object: &str) -> String {
+        let Some((before, _)) = object.split_once(NODE_SELECTOR) else {
+            return object.to_owned();
+        };
+        let indent = &before[before.trim_end_matches(' ').len()..];
+
         let mut lines = vec![NODE_SELECTOR.to_owned()];
         if !self.pull_secrets.is_empty() {
             let names: Vec<_> = self
@@ -80,15 +85,15 @@ impl PodOptions {
                 .iter()
                 .map(|name| json!({"name": name}))
                 .collect();
-            lines.push(format!("      imagePullSecrets: {}\n", json!(names)));
+            lines.push(format!("{indent}imagePullSecrets: {}\n", json!(names)));
         }
         if !self.tolerations.is_empty() && !object.contains(TOLERATIONS) {
-            lines.push(TOLERATIONS.to_owned());
+            lines.push(format!("{indent}{TOLERATIONS}"));
         }
 
         let mut tolerations = vec![TOLERATIONS.to_owned()];
         for toleration in &self.tolerations {
-            tolerations.push(format!("        - {}\n", json!(toleration)));
+            tolerations.push(format!("{indent}  - {}\n", json!(toleration)));
         }
         object
             .replace(NODE_SELECTOR, &lines.concat())

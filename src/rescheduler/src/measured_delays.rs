@@ -4,6 +4,9 @@ use std::time::{Duration, SystemTime};
 
 use longhaul_matrix::DelayMatrix;
 
+/// The precision of the times in objects.
+const RESOLUTION: Duration = Duration::from_secs(1);
+
 #[derive(Debug, Clone)]
 pub struct MeasuredDelays {
     pub matrix: DelayMatrix,
@@ -11,8 +14,8 @@ pub struct MeasuredDelays {
     pub measured_at: SystemTime,
     /// The time between two measurements.
     pub interval: Duration,
-    /// The time of a change of the delays that the measurement does not show yet.
-    pub outdated_by: Option<SystemTime>,
+    /// The last time at which longhaul changed the delays, if that is known.
+    pub changed_at: Option<SystemTime>,
     /// The reason why such changes are unknown, if they are.
     pub blind_spot: Option<String>,
 }
@@ -33,11 +36,12 @@ pub struct OutdatedDelays {
 impl MeasuredDelays {
     /// Fails unless the measurement shows the delays in force.
     pub fn check(&self) -> Result<(), OutdatedDelays> {
-        self.outdated_by.map_or(Ok(()), |changed_at| {
-            Err(OutdatedDelays {
+        match self.changed_at {
+            Some(changed_at) if self.measured_at < changed_at + RESOLUTION => Err(OutdatedDelays {
                 changed_at,
                 interval: self.interval,
-            })
-        })
+            }),
+            _ => Ok(()),
+        }
     }
 }

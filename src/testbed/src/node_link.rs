@@ -39,10 +39,9 @@ impl Backoff {
 
     /// Returns the bounds for logins that should miss at most one round of a measurement.
     pub fn for_rounds(interval: Duration) -> Self {
-        let max = interval.clamp(Duration::from_secs(2), Self::LOGIN.max);
         Self {
-            min: (interval / 2).clamp(Duration::from_millis(500), max),
-            max,
+            min: (interval / 2).clamp(Duration::from_millis(500), Self::LOGIN.min),
+            max: interval.clamp(Duration::from_secs(2), Self::LOGIN.max),
         }
     }
 }

@@ -27,6 +27,8 @@ const ATTEMPTS: u64 = 3;
 const MIN_CLOCK_JUMP: Duration = Duration::from_millis(50);
 /// A round counts as skipped if it is later than both this and its interval.
 const MAX_LATENESS: Duration = Duration::from_secs(3);
+/// The time before a round at which lost nodes are looked for.
+const LOGIN_TIME: Duration = Duration::from_secs(5);
 
 pub(crate) struct MeasurementLoop {
     /// The nodes of the last round that was measured.
@@ -57,6 +59,11 @@ impl MeasurementLoop {
                 break;
             }
             let due_at = SystemTime::now() + due.saturating_duration_since(Instant::now());
+            if interval >= 2 * LOGIN_TIME {
+                // No round waits for a login, so those to returned nodes must begin earlier.
+                self.wait_until(began + interval.saturating_sub(LOGIN_TIME))?;
+                self.testbed.prepare_round(interval);
+            }
             self.wait_until(due)?;
             if has_missed_round(due_at, SystemTime::now(), interval) {
                 // The process was paused or suspended. The rounds that it missed are not made up.

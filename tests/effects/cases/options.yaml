@@ -632,6 +632,9 @@ subjects:
     exempt: &same {--kubernetes: these objects are the same in all supported versions}
     forms: {plain: {samples: [--every=70s]}}
   - {name: manifests testbed, exempt: *same, forms: {plain: {}}}
+  - name: manifests cronjob
+    exempt: *same
+    forms: {plain: {samples: [--schedule=@hourly, --for=2h, --map=sorted]}}
   - {name: manifests pods, exempt: *same, forms: {plain: {}}}
   - {name: manifests proxy, exempt: *same, forms: {plain: {}}}
   - {name: manifests metrics, exempt: *same, forms: {plain: {}}}

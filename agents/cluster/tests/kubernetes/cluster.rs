@@ -11,6 +11,7 @@ use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use longhaul_kubernetes::cron_job::DEFAULT_JOB_IMAGE;
 use serde_json::{Value, json};
 
 /// The container image that the output of `longhaul manifests` refers to.
@@ -110,7 +111,7 @@ fn programs(release: Option<&str>) -> Result<PathBuf, SkipReason> {
 }
 
 /// Starts a cluster whose nodes have longhaul's image and the images in `others`, given as pairs of
-/// image name and program. Reports a skip and returns `None` if this machine cannot run a cluster.
+/// image name and program; neighbours with one name share an image. Reports a skip and returns `None` if this machine cannot run a cluster.
 pub(crate) fn start(nodes: usize, network: &str, others: &[(&str, PathBuf)]) -> Option<Cluster> {
     start_release(None, nodes, network, others)
 }
@@ -118,6 +119,14 @@ pub(crate) fn start(nodes: usize, network: &str, others: &[(&str, PathBuf)]) -> 
 /// Like [`start`], but adds the local binaries at the paths `programs` to longhaul's image.
 pub(crate) fn start_with_programs(nodes: usize, programs: &[&str]) -> Option<Cluster> {
     or_skip(Cluster::start(None, nodes, "routes", &[], programs))
+}
+
+/// Like [`start`], with the image of the manifest set `cronjob`.
+pub(crate) fn start_with_job_image(nodes: usize) -> Option<Cluster> {
+    let busybox = longhaul_harness::programs::find_or_skip("busybox")?;
+    let contents = [program("longhaul"), "kubectl".into(), busybox];
+    let others = contents.map(|program| (DEFAULT_JOB_IMAGE, program));
+    start(nodes, "services", &others)
 }
 
 /// Like [`start`], for a given Kubernetes release instead of the latest.
@@ -164,16 +173,19 @@ impl Cluster {
         };
         let own = (IMAGE, PathBuf::from(env!("CARGO_BIN_EXE_longhaul-cluster")));
         let mut images = Vec::new();
-        for (name, program) in [&own].into_iter().chain(others) {
+        let all = [&[own], others].concat();
+        for contents in all.chunk_by(|a, b| a.0 == b.0) {
+            let name = contents[0].0;
             let file = cluster.folder.path().join(format!("{}.tar", images.len()));
-            let program = if program.is_absolute() {
-                program.clone()
-            } else {
-                cluster.programs.join(program)
-            };
             let mut image = Command::new(root().join("manifests/image"));
-            image.arg(name).arg(&file).arg(program);
-            if *name == IMAGE {
+            image.arg(name).arg(&file);
+            // An absolute path replaces the folder.
+            image.args(
+                contents
+                    .iter()
+                    .map(|(_, program)| cluster.programs.join(program)),
+            );
+            if name == IMAGE {
                 image.args(extra_programs);
             }
             succeed(&mut image);

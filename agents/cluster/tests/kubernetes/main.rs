@@ -4,6 +4,7 @@
 mod campaigns;
 mod cluster;
 mod contract;
+mod cron_job;
 mod delays;
 mod fleet;
 mod latencies;
@@ -23,6 +24,7 @@ mod safety;
 mod scheduler;
 mod shared;
 mod shop;
+mod switches;
 mod timelines;
 mod trials;
 mod zones;

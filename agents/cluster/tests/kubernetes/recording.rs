@@ -19,10 +19,14 @@ struct Watch {
 
 impl Watch {
     fn start(cluster: &Cluster, target: &str) -> Self {
+        Self::with_interval(cluster, target, "2s")
+    }
+
+    fn with_interval(cluster: &Cluster, target: &str, interval: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let log = File::create(folder.path().join("log")).unwrap();
         let child = Command::new(program("longhaul"))
-            .args(["watch", target, "--every=2s", "--append=day.csv"])
+            .args(["watch", target, "--every", interval, "--append=day.csv"])
             .env("LONGHAUL_KUBECTL", cluster.state.join("kubectl"))
             .current_dir(&folder)
             .stdout(log.try_clone().unwrap())
@@ -113,6 +117,23 @@ fn watch_records_through_a_rollout() {
         watch.assert_healthy();
     }
     assert!(probing.rows().iter().any(|row| row[7] == "0"), "no gap");
+}
+
+#[test]
+fn first_round_after_the_return_of_the_agents_is_measured() {
+    let Some(cluster) = start(NODES, "services", &[]) else {
+        return;
+    };
+    cluster.install("testbed");
+    cluster.wait_for_testbed(NODES);
+    let mut watch = Watch::with_interval(&cluster, "--kube", "45s");
+    cluster.eventually("the recording begins", || !watch.rows().is_empty());
+
+    cluster.kubectl("delete pods --all --namespace=longhaul-testbed");
+    watch.wait_for_all_paths(&cluster);
+    cluster.kill_api_server();
+    watch.wait_for_all_paths(&cluster);
+    assert_eq!(watch.rows().len(), 3 * NODES * (NODES - 1));
 }
 
 #[test]

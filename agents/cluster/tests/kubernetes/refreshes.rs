@@ -11,7 +11,7 @@ use crate::contract::toolbox;
 
 /// Asserts that the round trip between two nodes is `expected_ms`, or a little more.
 #[track_caller]
-fn assert_round_trip(cluster: &Cluster, from: &str, to: &str, expected_ms: f64) {
+pub(crate) fn assert_round_trip(cluster: &Cluster, from: &str, to: &str, expected_ms: f64) {
     let ping = cluster.on(
         from,
         &format!("ping -c 5 -i 0.05 -W 1 10.77.0.1{}", &to[1..]),

@@ -30,6 +30,7 @@ fn supported_releases_accept_manifests() {
             cluster.install(set);
         }
         if release != "1.20" {
+            cluster.install("cronjob");
             cluster.install("traffic");
             cluster.install("rescheduler --prometheus https://a --prometheus-secret b");
         }

@@ -19,11 +19,14 @@ use longhaul_matrix::DelayMatrix;
 use longhaul_rescheduler::api::{ApiClient, ApiError, list, list_map};
 use longhaul_rescheduler::measured_delays::MeasuredDelays;
 
-use crate::delay_changes::{is_outdated, last_change};
+use crate::delay_changes::last_change;
 use crate::latency_matrix::measured_at;
 use crate::node_delays::DELAYS_PLURAL;
 use crate::node_latencies::LatenciesObject;
 use crate::{GROUP, PLURAL, VERSION, latencies, read_row};
+
+const NAME_LABEL: &str = "app.kubernetes.io/name";
+const TESTBED: &str = "longhaul-testbed";
 
 fn measurements(api: &dyn ApiClient) -> Result<Vec<LatenciesObject>, ApiError> {
     let objects: Vec<Value> = match list(api, &format!("/apis/{GROUP}/{VERSION}/{PLURAL}")) {
@@ -62,10 +65,8 @@ pub fn dated_delays(api: &dyn ApiClient) -> Result<Option<MeasuredDelays>, ApiEr
         return Ok(None);
     };
 
-    let path = format!("/apis/{GROUP}/{VERSION}/{DELAYS_PLURAL}");
-    let (change, blind_spot) = match list_map(api, &path, |object| last_change(object, now)) {
-        Ok(changes) => (changes.into_iter().flatten().max(), None),
-        Err(ApiError::NotFound(_)) => (None, None),
+    let (changed_at, blind_spot) = match last_stored_change(api) {
+        Ok(change) => (change, None),
         // The roles of earlier releases lack this right.
         Err(error @ ApiError::Forbidden(_)) => {
             let why = format!(
@@ -81,7 +82,24 @@ pub fn dated_delays(api: &dyn ApiClient) -> Result<Option<MeasuredDelays>, ApiEr
         matrix,
         measured_at,
         interval,
-        outdated_by: change.filter(|change| is_outdated(measured_at, *change)),
+        changed_at,
         blind_spot,
     }))
+}
+
+/// Returns the last time at which a `NodeDelays` object has changed the delays, if there is one.
+pub fn last_stored_change(api: &dyn ApiClient) -> Result<Option<SystemTime>, ApiError> {
+    let now = SystemTime::now();
+    let path = format!("/apis/{GROUP}/{VERSION}/{DELAYS_PLURAL}");
+    match list_map(api, &path, |object| last_change(object, now)) {
+        Err(ApiError::NotFound(_)) => Ok(None),
+        changes => Ok(changes?.into_iter().flatten().max()),
+    }
+}
+
+/// Returns `true` if the cluster has agents that can delay its nodes.
+pub fn has_testbed(api: &dyn ApiClient) -> Result<bool, ApiError> {
+    let path = format!("/api/v1/pods?labelSelector={NAME_LABEL}%3D{TESTBED}");
+    let is_agent = |pod: Value| pod["metadata"]["labels"][NAME_LABEL] == TESTBED;
+    Ok(list_map(api, &path, is_agent)?.contains(&true))
 }

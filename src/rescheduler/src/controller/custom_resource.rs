@@ -103,7 +103,7 @@ pub(super) struct Trigger {
     pub(super) every: DurationWithUnit,
     pub(super) window: DurationWithUnit,
     pub(super) target: Option<DurationWithUnit>,
-    pub(super) cool_down: DurationWithUnit,
+    pub(super) cool_down: Option<DurationWithUnit>,
     #[serde(deserialize_with = "serde_percentage::deserialize")]
     pub(super) least_gain: f64,
 }
@@ -114,7 +114,7 @@ impl Default for Trigger {
             every: DurationWithUnit::seconds(30),
             window: DurationWithUnit::seconds(300),
             target: None,
-            cool_down: DurationWithUnit::seconds(900),
+            cool_down: None,
             least_gain: DEFAULT_LEAST_GAIN,
         }
     }
@@ -124,16 +124,16 @@ impl Default for Trigger {
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct BudgetSpec {
     pub(super) per_round: usize,
-    pub(super) per_hour: usize,
-    pub(super) same_pod_after: DurationWithUnit,
+    pub(super) per_hour: Option<usize>,
+    pub(super) same_pod_after: Option<DurationWithUnit>,
 }
 
 impl Default for BudgetSpec {
     fn default() -> Self {
         Self {
             per_round: 3,
-            per_hour: 6,
-            same_pod_after: DurationWithUnit::seconds(3_600),
+            per_hour: None,
+            same_pod_after: None,
         }
     }
 }
@@ -169,6 +169,9 @@ pub(super) struct Status {
     pub(super) rounds: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) last_round_ended: Option<Timestamp>,
+    /// The last time at which longhaul changed the delays.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) delays_changed: Option<Timestamp>,
     /// The number of consecutive rounds that were rolled back.
     pub(super) rollbacks: u32,
     /// The predicted and observed improvement of the last evaluated round of moves. It is set only
@@ -207,10 +210,14 @@ pub(super) struct MoveBudget {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct RecentMove {
     pub(super) workload: String,
     pub(super) to: String,
     pub(super) at: Timestamp,
+    /// True if the delays have changed since the move was chosen.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_new_delays: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -225,6 +232,9 @@ pub(super) struct MoveRound {
     /// True once the `PodMove` of the first pending move has been created.
     pub(super) is_requested: bool,
     pub(super) is_rollback: bool,
+    /// The first change of the delays since the round was chosen.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) delays_changed: Option<Timestamp>,
     /// The measurements from the observation window before this round of moves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) baseline: Option<MeasurementWindow>,
@@ -344,7 +354,7 @@ mod tests {
         let objects: serde_json::Value = longhaul_core::yaml::parse(objects).unwrap();
         let object = &objects["items"][1];
         let spec = longhaul_core::json::from_ref::<Spec>(&object["spec"]).unwrap();
-        assert_eq!(spec.budget.per_hour, 6);
+        assert_eq!(spec.budget.per_hour, Some(6));
         assert_eq!(spec.entry.unwrap().service, "cart");
         let status = longhaul_core::json::from_ref::<Status>(&object["status"]).unwrap();
         assert_eq!(status.condition("Moving").unwrap().reason, "Settling");

@@ -5,6 +5,7 @@
 //! a restart is stored in the `Rescheduler`'s status.
 
 mod custom_resource;
+mod delay_changes;
 mod entry_probes;
 mod error;
 mod metrics;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -124,6 +124,8 @@ pub(super) struct NamespaceMonitor<'a> {
     probes: EntryProbes,
     /// The time of the last query of a mesh, and the responses that it reported.
     reported: Option<(Timestamp, Option<ResponseStats>)>,
+    /// The last change of the delays, according to the objects that were last read.
+    stored_change: Option<SystemTime>,
 }
 
 impl<'a> NamespaceMonitor<'a> {
@@ -140,6 +142,7 @@ impl<'a> NamespaceMonitor<'a> {
             observed_since: now,
             probes: EntryProbes::default(),
             reported: None,
+            stored_change: None,
         }
     }
 
@@ -274,18 +277,39 @@ impl<'a> NamespaceMonitor<'a> {
         Ok(())
     }
 
+    /// Reads the measured delays, and records their last change in the status.
+    pub(super) fn read_delays(
+        &mut self,
+        rounds: &mut RoundPlanner<'_>,
+    ) -> Result<Option<MeasuredDelays>, ApiError> {
+        let Some(mut measured) = self.source.delays()? else {
+            return Ok(None);
+        };
+
+        // A deleted object takes the time of its last change with it.
+        if measured.changed_at < std::mem::replace(&mut self.stored_change, measured.changed_at) {
+            rounds.status.record_change(rounds.now);
+        } else if let Some(at) = measured.changed_at {
+            rounds.status.record_change(Timestamp(at));
+        }
+        measured.changed_at = rounds.status.delays_changed.map(|at| at.0);
+        Ok(Some(measured))
+    }
+
     pub(super) fn observe(&mut self, rounds: &mut RoundPlanner<'_>) -> NamespaceObservation {
         let now = rounds.now;
-        let mut length = rounds.spec.trigger.window.0;
-        let observed = now.since(self.observed_since);
-        if let Some(ended) = rounds
-            .status
-            .last_round_ended
-            .filter(|_| rounds.status.round.is_some())
-        {
-            let available = now.since(ended).min(observed).min(EXTENDED_WINDOW);
-            length = length.max(Duration::from_secs(available.as_secs()));
+        let measured = self.read_delays(rounds);
+
+        let start = (rounds.status.steady_since()).map_or(self.observed_since, |steady| {
+            steady.max(self.observed_since)
+        });
+        let mut longest = rounds.spec.trigger.window.0;
+        if rounds.status.round.is_some() {
+            longest = longest.max(EXTENDED_WINDOW);
         }
+        let available = Duration::from_secs(now.since(start).as_secs());
+        let length = rounds.required_window().max(available.min(longest));
+
         // Probes can show harm even if the traffic is unknown, as after a move that broke the
         // application.
         let mut evidence = Evidence::from_probes(&self.probes.series(), now - length);
@@ -297,7 +321,7 @@ impl<'a> NamespaceMonitor<'a> {
             evidence,
             ..NamespaceMeasurements::default()
         };
-        let recommendation = self.recommend(rounds, length, &mut measurements);
+        let recommendation = self.recommend(rounds, length, measured, &mut measurements);
         if let Err(error) = &recommendation
             && !measurements.has_traffic
         {
@@ -318,10 +342,11 @@ impl<'a> NamespaceMonitor<'a> {
         &mut self,
         rounds: &mut RoundPlanner<'_>,
         window: Duration,
+        measured: Result<Option<MeasuredDelays>, ApiError>,
         measurements: &mut NamespaceMeasurements,
     ) -> Result<Recommendation, PeriodicCheckError> {
         let RoundPlanner { spec, now, .. } = *rounds;
-        if !WINDOWS.contains(&window) {
+        if !WINDOWS.contains(&spec.trigger.window.0) {
             return Err(PeriodicCheckError::Window);
         }
         let mut placer = placer(spec)?;
@@ -346,7 +371,7 @@ impl<'a> NamespaceMonitor<'a> {
             .evidence
             .add_traffic(&snapshot, &traffic, judged);
         measurements.has_traffic = true;
-        let measured = self.source.delays()?;
+        let measured = measured?;
         let delays = measured.as_ref().map(|measured| &measured.matrix);
         // Calls between the workloads include retries, so they do not measure the load.
         let arriving = traffic.arriving_at(&entries);

@@ -21,6 +21,7 @@ use crate::cluster::{Metadata, Pod};
 use crate::kubernetes_events::{KubernetesEvent, publish};
 use crate::moves::rollback::{Rollback, RollbackProgress, is_steered};
 use crate::moves::{MoveSpec, Phase, PodMove, SharedWebhookState};
+use crate::recommend::CostObjective;
 use crate::time::Timestamp;
 use crate::verdict::ResponseStats;
 
@@ -396,9 +397,22 @@ impl Reconciler<'_> {
         })
     }
 
+    /// Returns `true` if the round was chosen by delays that are no longer in force.
+    fn has_new_delays(&mut self, rounds: &mut RoundPlanner<'_>) -> Result<bool, ApiError> {
+        if rounds.spec.by == CostObjective::Zones {
+            return Ok(false);
+        }
+        self.monitor.read_delays(rounds)?;
+        Ok(rounds.status.has_outdated_round())
+    }
+
     /// Creates the `PodMove` for the current move, or processes its result.
-    fn drive_move(&self, round: &MoveRound, rounds: &mut RoundPlanner<'_>) -> Result<(), ApiError> {
-        let Some(current) = rounds.current_move() else {
+    fn drive_move(
+        &mut self,
+        round: &MoveRound,
+        rounds: &mut RoundPlanner<'_>,
+    ) -> Result<(), ApiError> {
+        let Some(current) = rounds.current_move().cloned() else {
             return Ok(());
         };
         let name = self.move_name(rounds, round.attempts + 1);
@@ -417,12 +431,18 @@ impl Reconciler<'_> {
             None if rounds.spec.mode == Mode::Recommend => {
                 rounds.finish_move(Phase::Refused, "the Rescheduler is in Recommend mode");
             }
+            None if self.has_new_delays(rounds)? => {
+                rounds.finish_move(
+                    Phase::Refused,
+                    "the delays have changed since it was chosen",
+                );
+            }
             None => {
                 let spec = MoveSpec {
-                    workload: current.workload.clone(),
-                    pod: current.pod.clone(),
-                    from: current.from.clone(),
-                    to: current.to.clone(),
+                    workload: current.workload,
+                    pod: current.pod,
+                    from: current.from,
+                    to: current.to,
                     steering: rounds.spec.steering,
                     ..MoveSpec::default()
                 };

@@ -8,7 +8,8 @@ use crate::kubernetes_events::KubernetesEvent;
 use crate::moves::rollback::RollbackProgress;
 use crate::recommend::{CostObjective, MoveSafety};
 use crate::verdict::{
-    EXTENDED_WINDOW, MeasurementWindow, ResponseStats, RollbackVerdict, RoundComparison, judge,
+    EXTENDED_WINDOW, MeasurementWindow, ResponseStats, RollbackVerdict, RoundComparison,
+    across_change, judge,
 };
 
 /// The time for which the pods must have been back before a rollback ends.
@@ -45,8 +46,13 @@ impl RoundPlanner<'_> {
             safety: &safety,
             thresholds: self.spec.rollback,
         };
-        let (verdict, mut note) = comparison.judge();
-        if verdict == RollbackVerdict::Inconclusive {
+        let has_new_delays = round.delays_changed.is_some();
+        let (verdict, mut note) = if has_new_delays {
+            across_change(comparison.judge())
+        } else {
+            comparison.judge()
+        };
+        if verdict == RollbackVerdict::Inconclusive && !has_new_delays {
             let waited = self
                 .now
                 .since(self.status.last_round_ended.unwrap_or(self.now));
@@ -75,6 +81,7 @@ impl RoundPlanner<'_> {
                     && verdict != RollbackVerdict::Failing
                     && (verdict != RollbackVerdict::Inconclusive || safety.is_safe())
                     && !round.done.is_empty()
+                    && !has_new_delays
             })
             .map(|(before, after)| GainStatus {
                 predicted_ms: round.done.iter().map(|done| done.gain).sum(),
@@ -96,7 +103,7 @@ impl RoundPlanner<'_> {
             self.status.keep(&round, &measurements.evidence);
             self.end_round(true, "Kept", note);
         } else {
-            if !safety.is_safe() {
+            if !safety.is_safe() && !has_new_delays {
                 let back: Vec<String> = round
                     .done
                     .iter()
@@ -117,6 +124,7 @@ impl RoundPlanner<'_> {
     pub(super) fn reverse_unsafe_part(&mut self) {
         if let Some(round) = &self.status.round
             && self.spec.forbids_trade_offs()
+            && round.delays_changed.is_none()
             && round.done.len() < round.safety.len()
             && let safety @ MoveSafety::Lengthens(_) = round.completed_safety()
         {
@@ -156,6 +164,7 @@ impl RoundPlanner<'_> {
                 workload: checkpoint.workload.clone(),
                 to: checkpoint.to.clone(),
                 at: self.now,
+                has_new_delays: false,
             }));
         status.rollbacks += 1;
         status.recommendation = None;

@@ -10,7 +10,7 @@ use super::withheld_gain::describe_trade_off;
 use crate::kubernetes_events::KubernetesEvent;
 use crate::moves::Phase;
 use crate::moves::rollback::WorkloadCheckpoint;
-use crate::recommend::{MIN_GAIN_MS, MoveSafety, Recommendation, RecommendedMove};
+use crate::recommend::{MIN_GAIN_MS, MoveSafety, Recommendation, RecommendedMove, is_enough};
 use crate::time::Timestamp;
 use crate::verdict::{Evidence, MeasurementWindow, ResponseStats};
 
@@ -97,6 +97,7 @@ impl<'a> RoundPlanner<'a> {
             workload: finished.workload.clone(),
             to: finished.to.clone(),
             at: self.now,
+            has_new_delays: round.delays_changed.is_some(),
         });
         if phase == Phase::Done {
             let mut nodes = self
@@ -144,9 +145,9 @@ impl<'a> RoundPlanner<'a> {
         if let Some(problem) = self.probe_problem().filter(|_| self.status.round.is_none()) {
             return self.hold(&(PROBE_FAILING, problem));
         }
-        let window = self.spec.trigger.window.0;
-        let ended = self.status.last_round_ended;
-        if !observation.is_full || ended.is_some_and(|at| self.now.since(at) < window) {
+        let window = self.required_window();
+        let steady = self.status.steady_since();
+        if !observation.is_full || steady.is_some_and(|at| self.now.since(at) < window) {
             self.hold(&(
                 "Settling",
                 "waiting for a full window of traffic data".to_owned(),
@@ -308,9 +309,16 @@ impl<'a> RoundPlanner<'a> {
         }
         self.check_trigger(observation, recommendation)?;
         self.check_pace(recommendation)?;
-        if previous
-            .is_none_or(|previous| targets(&previous.moves) != targets(&recommendation.moves))
-        {
+        let is_confirmed = previous.is_some_and(|previous| {
+            targets(&previous.moves) == targets(&recommendation.moves)
+                && is_enough(
+                    previous.before,
+                    previous.after,
+                    spec.by,
+                    spec.trigger.least_gain,
+                )
+        });
+        if !is_confirmed {
             return Err((
                 "Confirming",
                 "waiting for the next check to confirm the recommended moves".to_owned(),

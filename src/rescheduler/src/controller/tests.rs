@@ -282,6 +282,25 @@ fn change_of_the_delays_needs_two_new_checks() {
     assert_eq!(simulation.run(2, 80.0), ["Confirming", "RoundStarted"]);
 }
 
+#[test]
+fn only_default_limits_end_with_a_change_of_the_delays() {
+    for (patch, expected) in [
+        (json!({}), "RoundStarted"),
+        (json!({"trigger": {"coolDown": "15m"}}), "CoolingDown"),
+        (json!({"budget": {"perHour": 2}}), "BudgetSpent"),
+        (json!({"budget": {"samePodAfter": "1h"}}), "NothingToGain"),
+    ] {
+        let mut simulation = Simulation::new(&patch);
+        simulation.run(10, 80.0);
+        assert_eq!(simulation.run(10, 2.0), ["Settling", "Kept"]);
+
+        simulation.snapshot = shop();
+        assert_eq!(simulation.run(2, 80.0), ["NothingToGain"], "{patch}");
+        simulation.status.record_change(at(simulation.second));
+        assert_eq!(simulation.run(2, 80.0), ["Settling", expected], "{patch}");
+    }
+}
+
 /// `cart` cannot move to n1, where `front` runs, and n2, n3 and n4 are equally far from n1. The
 /// noise is just below the minimum gain.
 #[test]

@@ -1,13 +1,19 @@
 //! The limits on a round of moves, and the gain that they withhold. Performs no I/O.
+//!
+//! A limit that the spec sets counts all moves. A default limit guards against chasing noise, so it
+//! counts only the moves that were chosen for the present delays.
 
 use std::time::Duration;
 
+use super::custom_resource::RecentMove;
 use super::round_planner::{RoundPlanner, WaitReason, describe};
 use crate::recommend::{MoveRestrictions, Recommendation};
 use crate::time::Timestamp;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 const BARRED_FOR: Duration = Duration::from_secs(86_400);
+const DEFAULT_COOL_DOWN: Duration = Duration::from_secs(900);
+const DEFAULT_PER_HOUR: usize = 6;
 
 fn until(end: Timestamp) -> String {
     format!("until {}", humantime::format_rfc3339_seconds(end.0))
@@ -55,27 +61,25 @@ impl RoundPlanner<'_> {
         let mut restrictions = self.lasting_restrictions(entries);
         let now = self.now;
         let limits = self.spec.budget;
+        let kept_for = HOUR.max(limits.same_pod_after.map_or(HOUR, |time| time.0));
         let budget = &mut self.status.budget;
         budget
             .spent
-            .retain(|record| now.since(record.at) < HOUR.max(limits.same_pod_after.0));
+            .retain(|record| now.since(record.at) < kept_for);
         budget
             .barred
             .retain(|record| now.since(record.at) < BARRED_FOR);
-        let spent = budget
-            .spent
-            .iter()
-            .filter(|record| now.since(record.at) < HOUR);
-        budget.left = limits.per_hour.saturating_sub(spent.count());
-        for record in budget
-            .spent
-            .iter()
-            .filter(|record| now.since(record.at) < limits.same_pod_after.0)
-        {
-            restrictions
-                .pinned
-                .entry(record.workload.clone())
-                .or_insert_with(|| "the workload was moved recently".to_owned());
+
+        let per_hour = limits.per_hour.unwrap_or(DEFAULT_PER_HOUR);
+        self.status.budget.left = per_hour.saturating_sub(self.hourly_moves().count());
+        let budget = &self.status.budget;
+        for record in &budget.spent {
+            if self.held_until(record).is_some() {
+                restrictions
+                    .pinned
+                    .entry(record.workload.clone())
+                    .or_insert_with(|| "the workload was moved recently".to_owned());
+            }
         }
         restrictions.barred = budget
             .barred
@@ -89,13 +93,39 @@ impl RoundPlanner<'_> {
         restrictions
     }
 
+    /// Returns the moves that count towards `budget.perHour`, the oldest first.
+    fn hourly_moves(&self) -> impl DoubleEndedIterator<Item = &RecentMove> {
+        let is_set = self.spec.budget.per_hour.is_some();
+        (self.status.budget.spent.iter()).filter(move |record| {
+            self.now.since(record.at) < HOUR && (is_set || !record.has_new_delays)
+        })
+    }
+
+    /// Returns the end of `budget.samePodAfter` for a move, unless it has passed.
+    fn held_until(&self, record: &RecentMove) -> Option<Timestamp> {
+        let time = match self.spec.budget.same_pod_after {
+            Some(time) => time.0,
+            None if record.has_new_delays => return None,
+            None => HOUR,
+        };
+        Some(record.at + time).filter(|end| *end > self.now)
+    }
+
+    /// Returns the end of `trigger.coolDown`, unless it has passed.
+    fn cooling_until(&self) -> Option<Timestamp> {
+        let last = self.status.budget.spent.last();
+        let has_new_delays = last.is_some_and(|record| record.has_new_delays);
+        let time = match self.spec.trigger.cool_down {
+            Some(time) => time.0,
+            None if has_new_delays && self.status.rollbacks == 0 => return None,
+            None => DEFAULT_COOL_DOWN,
+        };
+        Some(self.status.last_round_ended? + time).filter(|end| *end > self.now)
+    }
+
     /// Checks the cool-down and the hourly budget.
     pub(super) fn check_pace(&self, found: &Recommendation) -> Result<(), WaitReason> {
-        let end = self
-            .status
-            .last_round_ended
-            .map(|at| at + self.spec.trigger.cool_down.0);
-        if let Some(end) = end.filter(|end| *end > self.now) {
+        if let Some(end) = self.cooling_until() {
             return Err((
                 "CoolingDown",
                 withheld(&format!("trigger.coolDown lasts {}", until(end)), found),
@@ -109,11 +139,11 @@ impl RoundPlanner<'_> {
 
     fn hourly_limit(&self, moves: usize) -> Option<WaitReason> {
         let left = self.status.budget.left;
-        let per_hour = self.spec.budget.per_hour;
+        let per_hour = self.spec.budget.per_hour.unwrap_or(DEFAULT_PER_HOUR);
         // The record whose expiry first raises `left`.
         let oldest = (per_hour.saturating_sub(left))
             .checked_sub(1)
-            .and_then(|age| self.status.budget.spent.iter().rev().nth(age));
+            .and_then(|age| self.hourly_moves().rev().nth(age));
         let end = oldest.map_or("until it is raised".to_owned(), |record| {
             until(record.at + HOUR)
         });
@@ -147,9 +177,7 @@ impl RoundPlanner<'_> {
                 )
             }));
             let moved = budget.spent.iter().rfind(|record| record.workload == *name);
-            let end = moved
-                .map(|record| record.at + self.spec.budget.same_pod_after.0)
-                .filter(|end| *end > self.now);
+            let end = moved.and_then(|record| self.held_until(record));
             limits.extend(end.map(|end| {
                 (
                     "MovedRecently",

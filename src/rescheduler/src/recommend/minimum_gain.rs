@@ -15,12 +15,22 @@ pub struct SmallGain {
     pub gain: RangeEstimate,
 }
 
+/// Returns `true` if a fall of the cost from `before` to `after` is worth a restart.
+pub(crate) fn is_enough(
+    before: f64,
+    after: f64,
+    objective: CostObjective,
+    least_gain: f64,
+) -> bool {
+    let gain = before - after;
+    let is_tiny = objective == CostObjective::Calls && gain < MIN_GAIN_MS;
+    gain > 0.0 && !is_tiny && gain >= least_gain * before
+}
+
 impl Recommendation {
     /// Returns `true` if there are moves, and they save at least `least_gain` of the cost.
     pub fn is_worthwhile(&self, objective: CostObjective, least_gain: f64) -> bool {
-        let gain = self.before - self.after;
-        let is_tiny = objective == CostObjective::Calls && gain < MIN_GAIN_MS;
-        !self.moves.is_empty() && gain > 0.0 && !is_tiny && gain >= least_gain * self.before
+        !self.moves.is_empty() && is_enough(self.before, self.after, objective, least_gain)
     }
 
     /// Removes the moves and the trade-off that gain less than the default. Returns those moves.

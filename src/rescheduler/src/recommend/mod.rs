@@ -40,6 +40,7 @@ use longhaul_policies::placement::{Placer, Problem, ProblemError, TimeUp};
 pub use self::affinity_patch::AffinityPatch;
 pub(crate) use self::cost::CostScale;
 pub use self::cost::{CostObjective, CostUnit};
+pub(crate) use self::minimum_gain::is_enough;
 pub use self::minimum_gain::{DEFAULT_LEAST_GAIN, MIN_GAIN_MS, SmallGain};
 pub use self::move_safety::{AssessmentError, MoveSafety, is_safe_by_default};
 pub(crate) use self::outside_servers::describe_unknown;

@@ -16,12 +16,11 @@ use crate::measured_delays::MeasuredDelays;
 use crate::probe::schedule::Slot;
 use crate::probe::{ProbeRequest, ProbeSample, ProbeSeries};
 use crate::statistics::Moments;
-use crate::test_fixtures::{at, delays};
+use crate::test_fixtures::at;
 use crate::time::Timestamp;
 use crate::traffic::prometheus::{MetricQueries, MetricReadings};
 use crate::traffic::{TrafficEdge, TrafficEndpoint, TrafficError, TrafficGraph};
 
-const ROUND_TRIP_MS: u64 = 20;
 const SLOW_MS: f64 = 2_000.0;
 const REQUESTS_PER_SECOND: f64 = 50.0;
 /// The probes in a second of their slot. A failed one takes the time of four.
@@ -107,9 +106,12 @@ impl Cluster {
                 if defect == Defect::Slow {
                     mean_ms += SLOW_MS / count;
                 }
-                let remote = fronts.iter().filter(|front| front.node != pod.node).count();
-                mean_ms +=
-                    ROUND_TRIP_MS as f64 * remote as f64 / fronts.len().max(1) as f64 / count;
+                for front in &fronts {
+                    let ms = self
+                        .network
+                        .round_trip_ms(front.node.unwrap(), pod.node.unwrap());
+                    mean_ms += ms / fronts.len() as f64 / count;
+                }
                 let has_exited = pod.deleted.is_some() && !self.deployments[workload].spec.has_hook;
                 if defect != Defect::Failing && pod.ready_since.is_some() && !has_exited {
                     working += 1.0;
@@ -257,13 +259,8 @@ impl TrafficAndDelaySource for Server {
     }
 
     fn delays(&self) -> Result<Option<MeasuredDelays>, ApiError> {
-        Ok(Some(MeasuredDelays {
-            matrix: delays(3, |_, _| ROUND_TRIP_MS * 500),
-            measured_at: at(0).0,
-            interval: Duration::from_secs(20),
-            outdated_by: None,
-            blind_spot: None,
-        }))
+        let cluster = self.cluster.lock();
+        Ok(Some(cluster.network.measurement(cluster.now)))
     }
 
     fn probe(&self, _: ProbeRequest) -> Box<dyn ProbeSeries> {

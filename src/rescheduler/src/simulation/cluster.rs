@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::application::Application;
 use super::audit::Audit;
+use super::network::Network;
 use super::objects::{self, Document};
 use super::scenario::{API, Budget, Defect, HUB, NODES, Scenario, Workload};
 use super::server::Faults;
@@ -148,6 +149,7 @@ pub(super) struct Cluster {
     pub(super) moves: BTreeMap<String, Document>,
     pub(super) rescheduler: Document,
     pub(super) application: Application,
+    pub(super) network: Network,
     pub(super) faults: Faults,
     pub(super) audit: Audit,
 }
@@ -166,6 +168,7 @@ impl Cluster {
             moves: BTreeMap::new(),
             rescheduler: objects::rescheduler(scenario),
             application: Application::default(),
+            network: Network::default(),
             faults: Faults::default(),
             audit: Audit::default(),
         };

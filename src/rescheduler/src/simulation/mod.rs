@@ -9,6 +9,7 @@ mod application;
 mod audit;
 mod call_trees;
 mod cluster;
+mod network;
 mod objects;
 mod run;
 mod scenario;

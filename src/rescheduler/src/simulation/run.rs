@@ -190,6 +190,7 @@ impl Cluster {
             Disturbance::DeleteMove => self.moves.retain(|_, found| !is_open(found)),
             Disturbance::Cordon(node, true) => _ = self.cordoned.insert(node),
             Disturbance::Cordon(node, false) => _ = self.cordoned.remove(node),
+            Disturbance::Delays(round_trips) => self.network.change(self.now, round_trips),
             Disturbance::Load(factor) => self.application.load = factor,
             Disturbance::Queries(count) => self.application.queries = count,
             Disturbance::Mode(mode) => {

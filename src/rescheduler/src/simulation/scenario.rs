@@ -3,11 +3,27 @@
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::network::RoundTrips;
+
 pub(super) const NODES: [&str; 3] = ["n1", "n2", "n3"];
 /// The node of the entry. Moves lead there, and it is where `api` has its defect.
 pub(super) const HUB: &str = "n1";
 /// The index of the workload `api`.
 pub(super) const API: usize = 1;
+
+/// The facts after which disturbances occur.
+const MOMENTS: [&str; 10] = [
+    "start",
+    "move Starting",
+    "released with data None",
+    "move Evicting",
+    "move Undoing",
+    "move Done",
+    "round Kept",
+    "round RollingBack",
+    "rollback Starting",
+    "rollback Evicting",
+];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Defect {
@@ -124,6 +140,7 @@ pub(super) enum Disturbance {
     DeleteMove,
     Cordon(&'static str, bool),
     Load(f64),
+    Delays(RoundTrips),
     /// Each request of a user causes this many calls to a database outside the cluster from now on.
     Queries(f64),
     Mode(&'static str),
@@ -262,7 +279,7 @@ impl Scenario {
             scenario = scenario.with_random_disturbance(rng);
         }
         // These coincidences are too rare to be left to independent draws.
-        match rng.random_range(0..20) {
+        scenario = match rng.random_range(0..20) {
             0 => scenario.with("released with data None", 0, Disturbance::Scale(API, 5)),
             1 | 2 => scenario.with("move Evicting", 0, Disturbance::Cordon("n2", true)),
             3 | 4 => scenario.with("round Kept", 1, Disturbance::Rollout(API)),
@@ -278,25 +295,29 @@ impl Scenario {
                 Disturbance::BudgetSpentFor(pick(rng, &[25, 40, 400])),
             ),
             _ => scenario,
+        };
+        if rng.random_bool(0.25) {
+            scenario = scenario.with_changing_delays(rng);
         }
+        scenario
+    }
+
+    fn with_changing_delays(mut self, rng: &mut ChaCha8Rng) -> Self {
+        // The best node then depends on the delays.
+        if rng.random() {
+            self = self.with("start", 0, Disturbance::Cordon(HUB, true));
+        }
+        for _ in 0..rng.random_range(1..4) {
+            let after = pick(rng, &[&["start"; 5][..], &MOMENTS].concat());
+            let delay = rng.random_range(0..=if after == "start" { 90 } else { 15 });
+            let round_trips = [(); 3].map(|()| pick(rng, &[4, 20, 90]));
+            self = self.with(after, delay, Disturbance::Delays(round_trips));
+        }
+        self
     }
 
     fn with_random_disturbance(self, rng: &mut ChaCha8Rng) -> Self {
-        let after = pick(
-            rng,
-            &[
-                "start",
-                "move Starting",
-                "released with data None",
-                "move Evicting",
-                "move Undoing",
-                "move Done",
-                "round Kept",
-                "round RollingBack",
-                "rollback Starting",
-                "rollback Evicting",
-            ],
-        );
+        let after = pick(rng, &MOMENTS);
         let delay = pick(rng, &[0, 1, 2, 4, 7, 12]);
         let length = rng.random_range(2..25);
         let workload = rng.random_range(1..self.workloads.len());

@@ -6,7 +6,7 @@ use std::panic::catch_unwind;
 
 use super::cluster::Cluster;
 use super::run::run;
-use super::scenario::{API, Data, Defect, Disturbance, HUB, ProbePath, Scenario, Sensor};
+use super::scenario::{API, Data, Defect, Disturbance, HUB, ProbePath, Scenario, Sensor, Workload};
 
 const VARIABLE: &str = "LONGHAUL_RESCHEDULER_SEEDS";
 const SEEDS: Range<u64> = 0..2_000;
@@ -39,6 +39,7 @@ const FACTS: &[&str] = &[
     "rollback Done",
     "rollback Undone",
     "round Inconclusive",
+    "round after a change",
     "round Kept",
     "round NotRecovered",
     "round RolledBack",
@@ -53,6 +54,7 @@ const DISTURBANCES: &[&str] = &[
     "ApiErrorsFor",
     "Cordon",
     "Crash",
+    "Delays",
     "DeleteMove",
     "DeletePod",
     "Load",
@@ -436,4 +438,68 @@ fn a_single_replica_overlaps_only_as_long_as_in_its_rollout() {
         let limit = min_ready + min_ready / 10 + scenario.endpoint_lag;
         assert!((min_ready..=limit).contains(&overlap), "{overlap}");
     }
+}
+
+/// Returns a scenario with the default window, in which `api` can run only on n2 and n3.
+fn with_switches(count: u64, period: u64) -> Scenario {
+    let mut scenario = Scenario {
+        window: 300,
+        ..Scenario::plain(Defect::None)
+    }
+    .with("start", 0, Disturbance::Cordon(HUB, true));
+    for switch in 0..count {
+        let round_trips = if switch % 2 == 0 {
+            [90, 10, 20]
+        } else {
+            [10, 90, 20]
+        };
+        scenario = scenario.with(
+            "start",
+            7 + switch * period,
+            Disturbance::Delays(round_trips),
+        );
+    }
+    scenario
+}
+
+#[test]
+fn users_recover_soon_after_each_switch() {
+    for period in [130, 240] {
+        let cluster = check(
+            &with_switches(7, period),
+            &[("move Done", 7), ("round RollingBack", 0)],
+        );
+
+        let switches = cluster.audit.times("Delays between moves");
+        for (switch, done) in switches.iter().zip(cluster.audit.times("move Done")) {
+            assert!((60..120).contains(&(done - switch)), "{switch} {done}");
+        }
+    }
+}
+
+#[test]
+fn switch_during_a_round_ends_it_without_a_rollback() {
+    let mut scenario =
+        with_switches(1, 0).with("move Starting", 1, Disturbance::Delays([10, 90, 20]));
+    scenario.workloads.push(Workload {
+        name: "cart",
+        ..scenario.workloads[API].clone()
+    });
+
+    let cluster = check(
+        &scenario,
+        &[
+            ("move Done", 2),
+            ("round Inconclusive", 1),
+            ("round Kept", 1),
+        ],
+    );
+    assert_eq!(
+        cluster
+            .pods
+            .iter()
+            .filter(|pod| pod.node == Some("n2"))
+            .count(),
+        2
+    );
 }

@@ -216,3 +216,13 @@ pub(crate) fn summarise(mut findings: Vec<Finding>) -> Finding {
     let reasons: Vec<String> = findings.into_iter().map(|(_, why)| why).collect();
     (worst, reasons.join("; "))
 }
+
+/// Corrects a finding whose windows had different delays. Only failures can then be blamed on the
+/// moves, and no gain can be credited to them.
+pub(crate) fn across_change(finding: Finding) -> Finding {
+    if finding.0 == RollbackVerdict::Failing {
+        return finding;
+    }
+    let why = "the delays changed meanwhile, so the response times cannot be compared";
+    (RollbackVerdict::Inconclusive, why.to_owned())
+}

@@ -1,3 +1,4 @@
+//! Tests of reading a log of `ping -D` as a series.
 #![allow(clippy::unwrap_used)]
 
 use std::fmt::Write;

@@ -10,7 +10,9 @@ use crate::api::{ApiClient, ApiError, POD_MOVES, PODS, find, list};
 use crate::cluster::{ClusterSnapshot, Pod};
 use crate::moves::rollback::{Rollback, RollbackProgress, WorkloadCheckpoint, is_steered};
 use crate::moves::{MoveSpec, MoveStatus, Phase, PodMove};
-use crate::verdict::{EXTENDED_WINDOW, Evidence, Finding, RollbackVerdict, summarise};
+use crate::verdict::{
+    EXTENDED_WINDOW, Evidence, Finding, RollbackVerdict, across_change, summarise,
+};
 
 /// With fewer probes, the window is extended, as 5 % of failures could easily go unseen.
 const ENOUGH_PROBES: f64 = 60.0;
@@ -103,6 +105,10 @@ pub struct MoveBatch<'a> {
     pub api: &'a dyn ApiClient,
     pub namespace: &'a str,
     pub clock: &'a dyn Clock,
+    /// Returns `true` if the delays have changed since the moves were checked.
+    pub has_new_delays: &'a dyn Fn() -> bool,
+    /// True if no further move may start after such a change.
+    pub depends_on_delays: bool,
     /// Receives lines that describe the progress.
     pub progress: &'a mut dyn FnMut(&str),
 }
@@ -185,6 +191,9 @@ impl MoveBatch<'_> {
             ..
         } = *self;
         for spec in moves {
+            if self.depends_on_delays && (self.has_new_delays)() {
+                return Err(MoveError::NewDelays(moves.len() - records.len()));
+            }
             if let Some(monitor) = &mut monitor {
                 let snapshot = ClusterSnapshot::read(api, namespace)?;
                 match monitor.burst() {
@@ -281,7 +290,10 @@ impl MoveBatch<'_> {
         done: usize,
     ) -> Result<BatchEvaluation, MoveError> {
         let ((mut verdict, mut message), after) = self.observe(monitor, done)?;
-        if monitor.is_stranded && verdict == RollbackVerdict::Inconclusive {
+        let has_new_delays = (self.has_new_delays)();
+        if has_new_delays {
+            (verdict, message) = across_change((verdict, message));
+        } else if monitor.is_stranded && verdict == RollbackVerdict::Inconclusive {
             verdict = RollbackVerdict::Slower;
             message = format!("the moves are safe only together, and one failed; {message}");
         }
@@ -301,6 +313,9 @@ impl MoveBatch<'_> {
             user_gain_ms: user_means.map(|(old, new)| old - new),
             unreversed: Vec::new(),
         };
+        if has_new_delays {
+            (evaluation.measured_gain_ms, evaluation.user_gain_ms) = (None, None);
+        }
         if !verdict.is_harmful() {
             return Ok(evaluation);
         }

@@ -93,6 +93,11 @@ pub enum MoveError {
          server"
     )]
     NotJudged,
+    #[error(
+        "the delays have changed since the moves were chosen, so {0} of them were not made; ask for \
+         new advice"
+    )]
+    NewDelays(usize),
     #[error(transparent)]
     Api(#[from] ApiError),
 }

@@ -46,6 +46,13 @@ fn released() -> Value {
     object(pod("cart", 0, "n2"), &patch)
 }
 
+#[derive(Default, PartialEq)]
+enum Delays {
+    #[default]
+    Steady,
+    Changed,
+}
+
 #[derive(Default)]
 struct State {
     second: u64,
@@ -64,6 +71,7 @@ struct State {
     is_unprobed: bool,
     /// True if `cart` calls `store` on n2, whose move is refused.
     has_store: bool,
+    delays: Delays,
 }
 
 impl State {
@@ -95,6 +103,8 @@ impl World {
             api: self,
             namespace: "shop",
             clock: self,
+            has_new_delays: &|| self.0.lock().delays == Delays::Changed,
+            depends_on_delays: true,
             progress: &mut |_| {},
         };
         let caller = if self.0.lock().is_trade_off {
@@ -266,6 +276,47 @@ fn faster_move_is_kept_with_its_gain() {
         (BatchOutcome::Kept, Some(40.0))
     );
     assert!(world.0.lock().has_moved());
+}
+
+#[test]
+fn change_of_the_delays_in_the_baseline_prevents_moves() {
+    let world = World::new(|state| {
+        state.delays = Delays::Changed;
+        answer(1.0)
+    });
+    let report = world.run(&[cart("n2", "n1")]);
+    assert!(matches!(report.error, Some(MoveError::NewDelays(1))));
+    assert!(world.0.lock().moves.is_empty());
+}
+
+#[test]
+fn only_failures_count_across_a_change_of_the_delays() {
+    fn respond(state: &mut State, later: ProbeSample) -> ProbeSample {
+        if !state.has_moved() {
+            return answer(41.0);
+        }
+        state.delays = Delays::Changed;
+        later
+    }
+
+    let cases: [(Application, _); 3] = [
+        (
+            |state| respond(state, answer(1.0)),
+            BatchOutcome::Inconclusive,
+        ),
+        (
+            |state| respond(state, answer(99.0)),
+            BatchOutcome::Inconclusive,
+        ),
+        (|state| respond(state, failure()), BatchOutcome::RolledBack),
+    ];
+    for (application, outcome) in cases {
+        let evaluation = World::new(application).judge();
+        assert_eq!(
+            (evaluation.outcome, evaluation.measured_gain_ms),
+            (outcome, None)
+        );
+    }
 }
 
 #[test]

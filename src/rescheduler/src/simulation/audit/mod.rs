@@ -1,5 +1,6 @@
 //! The history of a run, and the invariants that it must satisfy.
 
+mod delays;
 mod pods;
 mod users;
 
@@ -48,6 +49,7 @@ pub(super) struct Audit {
     kept: BTreeSet<String>,
     drained: BTreeSet<String>,
     has_clean_baseline: bool,
+    round_started: u64,
     /// The users' experience in the window before the current round.
     users_before: users::Experience,
     harmful: Option<HarmfulMove>,
@@ -164,6 +166,7 @@ impl Cluster {
         if spec["rollback"] == true {
             return;
         }
+        self.check_delays_of_move(spec);
         self.audit.moved.insert(text(&spec["workload"]).to_owned());
         if spec["workload"] == "api"
             && spec["to"] == HUB
@@ -234,6 +237,7 @@ impl Cluster {
             self.record(&format!("round {outcome}"), &verdict["message"]);
             if outcome == "Kept" {
                 self.check_kept();
+                self.check_delays_of_verdict();
             }
         }
         if has_round && old["round"].is_null() {
@@ -244,6 +248,7 @@ impl Cluster {
                     .all(|second| !second.is_harmed && second.failure_share <= 0.0);
             self.audit.users_before = users::Experience::new(window);
             self.audit.moved.clear();
+            self.check_delays_of_round();
         }
         if has_ended {
             self.check_end_of_round(outcome, old["round"]["isRollback"] == true);
@@ -288,6 +293,7 @@ impl Cluster {
             let window = self.application.last(self.scenario.window);
             let is_visible = pod.defect(&self.scenario, self.now) == Defect::Unready
                 || (has_times
+                    && !(self.has_new_delays() && self.scenario.defect == Defect::Slow)
                     && window.iter().filter(|second| second.is_harmed).count() * 3 >= window.len());
             self.require(!is_visible, "a visibly harmful move is not kept");
             self.record("harm was invisible", outcome);

@@ -1,0 +1,5 @@
+# As `longhaul manifests cronjob`.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources:
+  - cronjob.yaml
