@@ -95,7 +95,8 @@ spec:
                 - |
                   refresh() {
                     if [ -e /matrix/generate.sh ]; then
-                      (cd /matrix && sh -e generate.sh) > /tmp/matrix.csv || return
+                      (cd /matrix && sh -e generate.sh) > /tmp/matrix.csv ||
+                        { echo "error: generate.sh failed, so the matrix was not applied" >&2; return 2; }
                       set -- /tmp/matrix.csv "$@"
                     else
                       set -- /matrix/matrix.csv "$@"

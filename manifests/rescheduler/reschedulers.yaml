@@ -93,14 +93,14 @@ spec:
                     every: {type: string, pattern: "^([0-9]{1,6}(ms|s|m|h)){1,3}$", description: Time between checks; 30s by default.}
                     window: {type: string, pattern: "^([0-9]{1,6}(ms|s|m|h)){1,3}$", description: "Time over which traffic and responses are observed, 5s to 1h; 5m by default."}
                     target: {type: string, pattern: "^([0-9]{1,6}(ms|s|m|h)){1,3}$", description: Mean response time up to which nothing moves.}
-                    coolDown: {type: string, pattern: "^([0-9]{1,6}(ms|s|m|h)){1,3}$", description: Time between rounds; 15m by default.}
+                    coolDown: {type: string, pattern: "^([0-9]{1,6}(ms|s|m|h)){1,3}$", description: Time between rounds; by default 15m or until the delays change.}
                     leastGain: {type: string, pattern: "^[0-9]{1,4}(\\.[0-9]{1,3})?%$", description: Share of the cost that a round must save; 10% by default.}
                 budget:
                   type: object
                   properties:
                     perRound: {type: integer, minimum: 1, maximum: 100, description: Moves per round; 3 by default.}
-                    perHour: {type: integer, minimum: 0, maximum: 1000, description: Moves per hour; 6 by default.}
-                    samePodAfter: {type: string, pattern: "^([0-9]{1,6}(ms|s|m|h)){1,3}$", description: Time between moves of one workload; 1h by default.}
+                    perHour: {type: integer, minimum: 0, maximum: 1000, description: Moves per hour; by default 6 since the delays changed.}
+                    samePodAfter: {type: string, pattern: "^([0-9]{1,6}(ms|s|m|h)){1,3}$", description: Time between moves of one workload; by default 1h or until the delays change.}
                 rollback:
                   type: object
                   properties:

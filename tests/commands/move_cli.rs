@@ -397,7 +397,22 @@ fn measurement_from_before_a_change_is_refused() {
 fn place_waits_for_the_measurement_after_a_change() {
     let cluster = measured_cluster("20ms", "60s", seconds_ago(30));
     cluster.change_delays(seconds_ago(10));
+    assert_waits_for_measurement(&cluster);
+}
 
+#[test]
+fn place_waits_on_a_testbed_whose_delays_may_have_been_cleared() {
+    let cluster = measured_cluster("20ms", "60s", seconds_ago(30));
+    let pods = fs::read_to_string(cluster.0.path().join("pods")).unwrap();
+    let mut pods: Value = pods.parse().unwrap();
+    let labels = json!({"app.kubernetes.io/name": "longhaul-testbed"});
+    let agent = json!({"metadata": {"name": "agent", "namespace": "other", "labels": labels}});
+    pods["items"].as_array_mut().unwrap().push(agent);
+    cluster.write("pods", &pods);
+    assert_waits_for_measurement(&cluster);
+}
+
+fn assert_waits_for_measurement(cluster: &Cluster) {
     let advice = std::thread::scope(|scope| {
         let place = scope.spawn(|| cluster.recommendation("--traffic calls.csv --pin web"));
         let paths = cluster.0.path().join("paths");
@@ -405,7 +420,7 @@ fn place_waits_for_the_measurement_after_a_change() {
         while !has_looked() && !place.is_finished() {
             std::thread::sleep(Duration::from_millis(20));
         }
-        cluster.measure("80ms", "60s", seconds_ago(0));
+        cluster.measure("80ms", "60s", SystemTime::now() + Duration::from_secs(2));
         place.join().unwrap()
     });
     assert_eq!(advice["before"], 80.0);

@@ -56,7 +56,7 @@ const ENDLESS: [&str; 10] = [
 
 /// Substrings that identify examples which need hosts, a cluster, containers or longhaul's kernel,
 /// each with the error text that is expected without them.
-const ELSEWHERE: [(&str, &str); 9] = [
+const ELSEWHERE: [(&str, &str); 10] = [
     ("--containers", "container"),
     ("--virtual", "needs longhaul's kernel"),
     ("longhaul kernel", "kernel"),
@@ -64,6 +64,7 @@ const ELSEWHERE: [(&str, &str); 9] = [
     ("--targets", "the name does not resolve"),
     ("--kube", "no cluster here"),
     ("| kubectl", "no cluster here"),
+    ("kubectl -n", "no cluster here"),
     ("--compose", "compose"),
     ("longhaul ci", "compose"),
 ];
@@ -259,7 +260,8 @@ fn fault(example: &str, output: &Output) -> Option<String> {
 }
 
 /// What a user has before running an example with this substring, as a command that provides it.
-const PREREQUISITES: [(&str, &str); 4] = [
+const PREREQUISITES: [(&str, &str); 5] = [
+    (" ping.log", "ping -D -c 3 -i 0.2 127.0.0.1 > ping.log"),
     (
         " history.jsonl",
         r#"printf '{"op":"%s","value":7,"start":%d,"end":%d,"outcome":"ok"}\n' write 1 2 read 3 4 > history.jsonl"#,

@@ -93,7 +93,8 @@ fn job_refreshes_and_records_through_edits_and_a_dead_node() {
     assert_round_trip(&cluster, "n1", "n3", 20.0);
 
     configure(&cluster, "generate.sh", "echo ,n1,n2\nfalse");
-    assert_eq!(next_run(&cluster).0, "Failed");
+    let (phase, log) = next_run(&cluster);
+    assert!(phase == "Failed" && log.contains("generate.sh"), "{log}");
     assert_round_trip(&cluster, "n1", "n3", 20.0);
 
     let generator = format!("echo '{}' | sed s/77/20/g", uniform_matrix(&NODES, 77.0));

@@ -49,8 +49,8 @@ impl Rules {
     /// Replaces the copy of `holder` with the rules that its `peers` keep for it. Those of the
     /// `absent` peers follow through [`adopt_pair`](Self::adopt_pair).
     ///
-    /// Without any peer, the network begins anew at the time `now`. The hosts may have been cleared,
-    /// so they take no earlier change between them from a host that returns.
+    /// Without any peer, the network begins anew at the time `now`. The hosts may have been
+    /// cleared, so they take no earlier change between them from a host that returns.
     pub fn restore(
         &mut self,
         holder: &NodeName,

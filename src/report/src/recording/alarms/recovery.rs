@@ -212,7 +212,8 @@ fn after_loss(alarm: &Alarm, samples: &[Sample], loss: f64) -> Option<Recovery> 
 }
 
 /// Finds `needed` consecutive samples whose mean `harm` is at most `limit`, and that start about
-/// when the alarm was last confirmed, or later. Returns the first sample after the incident, and [`Recovery::has_waited`].
+/// when the alarm was last confirmed, or later. Returns the first sample after the incident, and
+/// [`Recovery::has_waited`].
 fn first_calm(
     alarm: &Alarm,
     samples: &[Sample],
