@@ -7,6 +7,7 @@ mod mathis;
 mod traffic;
 #[allow(dead_code)] // The other suites use the rest.
 mod user;
+mod virtual_changes;
 mod virtual_links;
 mod virtual_search;
 mod virtual_trials;

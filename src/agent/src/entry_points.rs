@@ -64,6 +64,7 @@ fn outcome(served: io::Result<()>) -> ExitCode {
 fn run(interface: String, abilities: KernelCapabilities, link: Option<LabLink>) -> io::Result<()> {
     if link.is_some() {
         multicast_routes::keep(&interface).map_err(io::Error::other)?;
+        tc::line::allow_slowing_senders();
     }
     MAY_BATCH.store(link.is_some(), Ordering::Relaxed);
     let stop = StopSignal::new()?;

@@ -30,6 +30,10 @@ pub trait NodeControl {
     fn apply(&mut self, row: &Row, backend: BackendChoice) -> Result<ApplyOutcome, RequestFailure>;
     /// Removes all delays from the node, and returns the number of kernel operations performed.
     fn clear(&mut self) -> Result<usize, RequestFailure>;
+    /// Clears the node at the end of the session.
+    fn shut_down(&mut self) -> Result<usize, RequestFailure> {
+        self.clear()
+    }
     fn status(&mut self) -> Result<NodeStatus, RequestFailure>;
     /// Returns the changes that [`apply`](Self::apply) would make, without making them.
     fn compare(&mut self, row: &Row, backend: BackendChoice) -> Result<RowDiff, RequestFailure>;
@@ -117,7 +121,7 @@ pub fn serve(
     drop(measurements);
     // A panic has already been reported.
     let _ = prober.join();
-    node.clear().or_log("cannot clear the node");
+    node.shut_down().or_log("cannot clear the node");
     served
 }
 

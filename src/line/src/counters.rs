@@ -86,6 +86,7 @@ pub(crate) struct AtomicCounters {
     pub(crate) dropped_memory: AtomicU64,
     pub(crate) dropped_emit: AtomicU64,
     pub(crate) dropped_unsupported: AtomicU64,
+    pub(crate) slowed: AtomicU64,
     pub(crate) niceness: AtomicI32,
     dropped_capture: AtomicU64,
     /// Packets whose lateness was measured.
@@ -144,6 +145,7 @@ impl SenderStatus {
             late: read(&numbers.late),
             total_micros: read(&numbers.late_total_micros),
             max: Span::from_nanos(read(&numbers.late_max_nanos)),
+            slowed: read(&numbers.slowed),
             packets: read(&numbers.timed),
             dropped: read(&numbers.dropped_capture) + read(&numbers.dropped_memory),
             priority: self.priority.get().copied(),

@@ -265,7 +265,9 @@ impl EventLoop {
     /// Closes the sockets of the senders that have been removed.
     fn close_ended(&mut self) {
         let ended = std::mem::take(&mut self.group().ended);
-        for (sender, reason) in ended {
+        for (mut sender, reason) in ended {
+            // The node's next line must find the limit lifted.
+            sender.limit = None;
             let sockets = (self.outputs.remove(&sender.id), sender);
             match self.mode {
                 LineMode::Single => self.end_reason = Some(reason),

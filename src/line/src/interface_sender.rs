@@ -14,6 +14,7 @@ use crate::packet_preprocessor::PacketPreprocessor;
 use crate::packet_scheduler::PacketScheduler;
 use crate::path_table::PathTable;
 use crate::schedulable_packet;
+use crate::sender_limit::SenderLimit;
 use crate::sender_output::Backlog;
 use crate::shared_links::{DropReason, PacketInTransit, SharedLinks};
 use crate::timestamp_conversion::{self, TimestampConverter};
@@ -88,6 +89,7 @@ pub(crate) struct InterfaceSender {
     pub(crate) backlog: Backlog,
     preprocessor: PacketPreprocessor,
     lateness: LatenessMeter,
+    pub(crate) limit: Option<SenderLimit>,
     /// The time under which the thread has listed this sender.
     pub(crate) listed_at: Option<MonotonicTime>,
     /// True if the sender captures no more packets.
@@ -119,6 +121,7 @@ impl InterfaceSender {
             backlog: Backlog::default(),
             preprocessor,
             lateness: LatenessMeter::default(),
+            limit: None,
             listed_at: None,
             is_retired: false,
             next_check: None,
@@ -264,10 +267,23 @@ impl InterfaceSender {
                 self.schedule.bytes_on_links += held.size;
                 entering.push((held.due, PacketInTransit::new(self.id, held, route)));
             } else if let Some(batch) = &mut batch {
-                self.lateness.record(held.due, now);
+                self.count_departure(held.due, now);
                 self.queue(held.packet, batch);
             }
         }
+    }
+
+    fn count_departure(&mut self, due: MonotonicTime, now: MonotonicTime) {
+        self.lateness.record(due, now);
+        self.adjust_limit(now);
+        if let Some(limit) = &mut self.limit {
+            limit.count(due, now);
+        }
+    }
+
+    fn adjust_limit(&mut self, now: MonotonicTime) {
+        let is_limited = self.limit.as_mut().is_some_and(|limit| limit.advance(now));
+        add(&self.shared.numbers.slowed, u64::from(is_limited));
     }
 
     fn is_before_cut(&self, stamp: MonotonicTime) -> bool {
@@ -282,7 +298,7 @@ impl InterfaceSender {
         batch: &mut DueBatch,
     ) {
         if let Some(packet) = self.leave_links(in_transit) {
-            self.lateness.record(due, now);
+            self.count_departure(due, now);
             self.queue(packet, batch);
         }
     }
@@ -330,6 +346,7 @@ impl InterfaceSender {
 
     /// Fails if the capture interface was down, and has been removed since.
     pub(crate) fn check_interface(&mut self, now: MonotonicTime) -> Result<(), LineError> {
+        self.adjust_limit(now);
         if self.next_check.is_some_and(|check| check <= now) {
             self.check_alive(nix::errno::Errno::ENODEV.into(), now)?;
         }
@@ -340,7 +357,12 @@ impl InterfaceSender {
     pub(crate) fn next_event(&self) -> Option<MonotonicTime> {
         // Nothing can be sent before the retry time, even if packets are due.
         let packets = self.backlog.retry_at.or_else(|| self.schedule.next_due());
-        packets.into_iter().chain(self.next_check).min()
+        let limit = self.limit.as_ref().and_then(SenderLimit::next_check);
+        packets
+            .into_iter()
+            .chain(self.next_check)
+            .chain(limit)
+            .min()
     }
 
     pub(crate) fn held(&self) -> usize {

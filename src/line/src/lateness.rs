@@ -10,7 +10,7 @@ use crate::monotonic_time::MonotonicTime;
 use longhaul_core::units::Span;
 
 /// Packets that leave more than this long after their due time are counted as late.
-const LATE: Span = Span::from_millis(1);
+pub(crate) const LATE: Span = Span::from_millis(1);
 /// Minimum duration and size of a window. Windows are judged separately, so that a long run neither
 /// hides an overload nor adds up noise to one.
 const WINDOW: Span = Span::from_secs(2);
@@ -38,8 +38,16 @@ pub struct Lateness {
     pub overloads: u64,
     /// Packets dropped because the receive buffer or the line's memory was full.
     pub dropped: u64,
+    /// Number of tenths of a second in which a node's TCP senders were slowed down.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub slowed: u64,
     /// The lowest priority among the lines.
     pub priority: Option<CpuPriority>,
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref)] // Serde passes a reference.
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 impl Lateness {
@@ -77,6 +85,7 @@ impl Lateness {
             max: if late > 0 { self.max } else { Span::ZERO },
             overloads: self.overloads.saturating_sub(before.overloads),
             dropped: self.dropped.saturating_sub(before.dropped),
+            slowed: self.slowed.saturating_sub(before.slowed),
             priority: self.priority,
         }
     }
@@ -93,6 +102,7 @@ impl Add for Lateness {
             max: self.max.max(other.max),
             overloads: self.overloads.saturating_add(other.overloads),
             dropped: self.dropped.saturating_add(other.dropped),
+            slowed: self.slowed.saturating_add(other.slowed),
             priority: self.priority.into_iter().chain(other.priority).min(),
         }
     }

@@ -65,6 +65,7 @@ mod queues;
 mod schedulable_packet;
 mod segmentation;
 mod sender_group;
+mod sender_limit;
 mod sender_output;
 mod shared_links;
 #[doc(hidden)]
@@ -107,6 +108,9 @@ pub use self::neighbours::Neighbour;
 use self::packet_buffer::Packet;
 use self::packet_scheduler::PacketScheduler;
 use self::path_table::PathTable;
+use self::sender_limit::SenderLimit;
+#[doc(hidden)]
+pub use self::sender_limit::allow_slowing_senders;
 use self::sender_output::EgressUse;
 #[doc(hidden)]
 pub use self::shared_links::{LinkLoad, LinkUsage};
@@ -300,7 +304,11 @@ impl DelayLine {
         let line = LineState::new(NonZeroUsize::MIN)?;
         let commands = Arc::clone(&line.groups[0].commands);
         let thread = EventLoop::spawn(LineMode::Single, line, 0)?;
-        let sender = InterfaceSender::new(0, Arc::clone(&capture), &emit, schedule);
+        let mut sender = InterfaceSender::new(0, Arc::clone(&capture), &emit, schedule);
+        // The senders of a downlink are on other nodes.
+        if emit.returns_to.is_none() {
+            sender.limit = sender_limit::open_setting().map(SenderLimit::new);
+        }
         Ok(Self {
             central: None,
             own: Some(DedicatedThread {

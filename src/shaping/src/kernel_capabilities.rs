@@ -179,7 +179,7 @@ pub enum Backend {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum BackendChoice {
-    /// Netem where the kernel has it, user space elsewhere.
+    /// Netem for root where it is exact, user space otherwise.
     #[default]
     Auto,
     Netem,
@@ -223,6 +223,10 @@ fn choose_automatically(
     let netem_lacks = abilities.lacks(Backend::Netem);
     let userspace_lacks = abilities.lacks(Backend::Userspace);
     match (describe(&netem_lacks), describe(&userspace_lacks)) {
+        // Only root can load netem's module, so others would find it only by chance.
+        (None, None) if !abilities.large_buffers.is_present() => {
+            Ok((Backend::Userspace, "the default without root".to_owned()))
+        }
         (None, _) => Ok((Backend::Netem, "this kernel has netem".to_owned())),
         (Some(_), None) => Ok((Backend::Userspace, brief(&netem_lacks))),
         (Some(netem), Some(userspace)) => Err(BackendChoiceError::Nothing { netem, userspace }),
@@ -314,6 +318,15 @@ mod tests {
             explain(BackendChoice::Netem, &without_netem()),
             "the netem backend does not work here: no netem: the kernel was built without CONFIG_NET_SCH_NETEM \
              (modprobe sch_netem)"
+        );
+        let unprivileged = KernelCapabilities {
+            large_buffers: CapabilityStatus::missing("refused", "run as root"),
+            ..KernelCapabilities::all()
+        };
+        assert_eq!(
+            [BackendChoice::Auto, BackendChoice::Netem]
+                .map(|choice| explain(choice, &unprivileged)),
+            ["userspace: the default without root", "netem: asked for"]
         );
         // The BPF capture program does not need the `clsact` hook.
         for abilities in [without_netem(), without_hook] {

@@ -89,6 +89,8 @@ pub use kernel_state::{FilterTarget, KernelObjectConfig, KernelState};
 pub use loss_model::{FourStateLoss, GilbertElliott, LossModel};
 pub use netem::{LossChain, NetemOptions, NetemProbability, NetemRate, limit_at, limit_for};
 pub use netem_deviation::NetemDeviation;
+#[doc(hidden)]
+pub use netem_deviation::{MAX_AWAITED_DELAY, largest_fall, longest_delay};
 pub use packed_impairment::{ImpairmentPool, PackedImpairment};
 pub use packet_randomness::{Corruption, PathRandomState};
 pub use packet_selector::{

@@ -6,10 +6,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::{Impairment, LossModel, PacketSelector, ProtocolPorts, Row, RowPath};
-use longhaul_core::units::{Probability, Rate};
+use longhaul_core::units::{Delay, Probability, Rate, Span};
 
 /// Rate above which the delay line may be too slow, so that netem is the better approximation.
 const MAX_LINE_RATE: Rate = Rate::from_gigabits(2);
+
+/// The longest delay for whose packets a node waits when it is cleared. The line sends later ones
+/// at once, which netem cannot do.
+pub const MAX_AWAITED_DELAY: Delay = Delay::from_millis(1_000);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -21,6 +25,8 @@ pub enum NetemDeviation {
     RateChange,
     RandomStateChange,
     WholeSegments,
+    LongDelay,
+    ShorterDelay,
 }
 
 impl NetemDeviation {
@@ -51,6 +57,7 @@ impl NetemDeviation {
                 impairments.any(|path| path.rate.is_some_and(|rate| rate <= MAX_LINE_RATE)),
             ),
             (Self::WholeSegments, row.splits_on_hit()),
+            (Self::LongDelay, longest_delay(row) > MAX_AWAITED_DELAY),
         ]
         .into_iter()
         .filter_map(|(deviation, applies)| applies.then_some(deviation))
@@ -60,14 +67,7 @@ impl NetemDeviation {
     /// Returns a way in which netem would deviate when `before` is replaced by `after`.
     pub fn in_change(before: &Row, after: &Row) -> Option<Self> {
         let [before, after] = [before, after].map(collapsed);
-        let new: BTreeMap<&[PacketSelector], &Impairment> = after
-            .paths
-            .iter()
-            .map(|path| (&path.selectors[..], &path.impairment))
-            .collect();
-        before.paths.iter().find_map(|path| {
-            let old = &path.impairment;
-            let new = new.get(&path.selectors[..]).copied();
+        let found = successors(&before, &after).find_map(|(old, new)| {
             let is_reseeded = new.is_some_and(|new| new.seed.is_some() && new.seed != old.seed);
             if old.rate.is_some() && new.is_none_or(|new| new.rate != old.rate) {
                 Some(Self::RateChange)
@@ -79,8 +79,43 @@ impl NetemDeviation {
             } else {
                 None
             }
-        })
+        });
+        found.or_else(|| (largest_fall(&before, &after) > Span::ZERO).then_some(Self::ShorterDelay))
     }
+}
+
+/// Returns the longest delay of any packet of `row`, without its time in queues.
+pub fn longest_delay(row: &Row) -> Delay {
+    let delays = row
+        .paths
+        .iter()
+        .map(|path| path.impairment.collapsed().longest_delay());
+    delays.max().unwrap_or(Delay::ZERO)
+}
+
+/// Returns the time by which a packet under `after` could overtake one under `before`, on a path
+/// that both have.
+pub fn largest_fall(before: &Row, after: &Row) -> Span {
+    let falls = successors(before, after).filter_map(|(old, new)| {
+        let new = new.filter(|new| new.expected_loss() < 1.0)?;
+        old.delay.as_nanos().checked_sub(new.delay.as_nanos())
+    });
+    Span::from_nanos(falls.max().unwrap_or(0))
+}
+
+/// Returns the impairment of each selector of `before`, with the one that `after` gives it.
+fn successors<'a>(
+    before: &'a Row,
+    after: &'a Row,
+) -> impl Iterator<Item = (&'a Impairment, Option<&'a Impairment>)> {
+    let by_selector = |row: &'a Row| {
+        row.paths.iter().flat_map(|path| {
+            let selectors = path.selectors.iter();
+            selectors.map(|selector| (selector, &path.impairment))
+        })
+    };
+    let new: BTreeMap<&PacketSelector, &Impairment> = by_selector(after).collect();
+    by_selector(before).map(move |(selector, old)| (old, new.get(selector).copied()))
 }
 
 /// Returns `row` with the impairments that netem would implement in place of routes.
@@ -141,6 +176,8 @@ impl fmt::Display for NetemDeviation {
             Self::ReorderingWithRate => "netem lets reordered packets exceed the rate limit",
             Self::Queue => "netem has a longer queue on rate-limited paths, because it also counts packets in flight",
             Self::WholeSegments => "netem decides loss, duplication and corruption for whole segments of up to 64 KiB, so TCP runs too fast",
+            Self::LongDelay => "when a delay of over 1 s ends, netem cannot send its packets early, and drops those that it still holds after 5 s",
+            Self::ShorterDelay => "when a delay falls, netem lets later packets overtake earlier ones",
             Self::RateChange => "when a rate changes, netem keeps the old rate for queued packets",
             Self::RandomStateChange => {
                 "netem resets seeded random sequences and loss bursts whenever a path changes"

@@ -64,7 +64,7 @@ pub struct Row {
 pub struct AgentLocalSettings {
     /// Packets that take the path to the neighbour that their frame is addressed to.
     pub by_receiver: Vec<PacketSelector>,
-    /// True if the delay line keeps running without paths, as between the steps of a timeline.
+    /// True if the backend keeps running without paths, as between the steps of a timeline.
     pub keeps_line: bool,
     /// True if a delay line that replaces netem runs behind netem's device, so that no packet is
     /// lost or early during the change.

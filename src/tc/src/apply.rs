@@ -76,14 +76,30 @@ pub fn prepare_device(
         return Ok(before);
     }
     let desired = desired(row, backend, abilities, &before)?;
-    // The `clsact` qdisc is deferred too: it is quick to add, may belong to another program, and is
-    // only recognised as longhaul's once longhaul's rules are attached to it.
-    let passive: KernelState = desired
-        .iter()
-        .filter(|(key, _)| !key.takes_packets() && **key != KernelObjectKey::Clsact)
-        .map(|(key, setting)| (*key, setting.clone()))
-        .collect();
+    let passive = passive_part(&desired, &[]);
     transition(tc, &before, &passive).map(|_| passive)
+}
+
+/// Lets all further packets pass, and leaves the backend to send those that it holds.
+#[doc(hidden)]
+pub fn stop_capture(tc: &mut dyn TrafficControl) -> Result<ApplyReport, ApplyError> {
+    let before = tc.current().map_err(ApplyError::Read)?;
+    // Received packets need the hook on their way out of the line too.
+    let passive = passive_part(&before, &[KernelObjectKey::Inbound]);
+    transition(tc, &before, &passive)
+}
+
+/// Returns the objects of `state` that divert no packets, except those in `unwanted`.
+fn passive_part(state: &KernelState, unwanted: &[KernelObjectKey]) -> KernelState {
+    // The `clsact` qdisc may belong to another program, and is only recognised as longhaul's while
+    // longhaul's rules are attached to it.
+    state
+        .iter()
+        .filter(|(key, _)| {
+            !key.takes_packets() && **key != KernelObjectKey::Clsact && !unwanted.contains(key)
+        })
+        .map(|(key, setting)| (*key, setting.clone()))
+        .collect()
 }
 
 /// The precomputed kernel operations that apply a node's impairments, ready to be executed.

@@ -39,6 +39,8 @@ pub mod tcp_sockets;
 #[doc(hidden)]
 pub mod unix_sockets;
 
+#[doc(hidden)]
+pub use apply::stop_capture;
 pub use apply::{
     ApplyError, ApplyReport, PreparedChange, TrafficControl, apply, clear, impair, prepare,
     prepare_device,

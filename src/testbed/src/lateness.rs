@@ -40,7 +40,9 @@ impl LatenessReport {
     pub fn note(&self) -> Option<Message> {
         let negligible =
             self.shortest_delay.unwrap_or(Delay::ZERO).as_nanos() / 100 * NEGLIGIBLE_PERCENT;
-        let matters = self.lateness.dropped > 0 || self.lateness.mean().as_nanos() > negligible;
+        let matters = self.lateness.dropped > 0
+            || self.lateness.slowed > 0
+            || self.lateness.mean().as_nanos() > negligible;
         let role = if matters { Role::Note } else { Role::Detail };
         Some(Message::new(role, self.text()?))
     }
@@ -57,6 +59,11 @@ impl LatenessReport {
                 lateness.mean().as_millis_f64(),
                 lateness.max.as_millis_f64()
             ));
+        }
+        if lateness.slowed > 0 {
+            findings.push(
+                "TCP senders were slowed down, so this machine limited their throughput".to_owned(),
+            );
         }
         if lateness.dropped > 0 {
             findings.push(pluralize(lateness.dropped, "packets were lost by mistake"));
@@ -78,6 +85,7 @@ impl LatenessReport {
             "mean_ms": lateness.mean().as_millis_f64(),
             "max_ms": lateness.max.as_millis_f64(),
             "dropped": lateness.dropped,
+            "slowed": lateness.slowed > 0,
             "priority": lateness.priority,
             "note": self.text(),
         })
@@ -150,6 +158,7 @@ mod tests {
             max: Span::from_millis(80),
             overloads,
             dropped: 0,
+            slowed: 0,
             priority: Some(CpuPriority::RealTime),
         }
     }
@@ -171,6 +180,16 @@ mod tests {
             (report(late, 250), Role::Detail),
             (report(late, 249), Role::Note),
             (report(lossy, 500), Role::Note),
+            (
+                report(
+                    Lateness {
+                        slowed: 1,
+                        ..lateness(0, 0)
+                    },
+                    500,
+                ),
+                Role::Note,
+            ),
             (mixed, Role::Note),
         ] {
             assert_eq!(

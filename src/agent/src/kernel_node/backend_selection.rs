@@ -42,7 +42,10 @@ impl BackendSelector<'_> {
         }
         let mut row = Row::default();
         let mut chosen = choose_for(self.choice, self.abilities, &row)?;
-        let mut change = None;
+        let start = self.current.zip(order.steps.first());
+        let mut change = start.and_then(|((before, _), first)| {
+            NetemDeviation::in_change(before, &first.change.on(&row))
+        });
         let passes = 1 + usize::from(order.pace.repeat != RepeatCount::Times(1));
         for step in (0..passes)
             .flat_map(|_| order.steps.iter())
@@ -132,6 +135,12 @@ mod tests {
                 Some((&first, &netem)),
                 "resets seeded random sequences",
             ),
+            (
+                row("10.0.0.2", lossy(9, Some(2))),
+                Some((&first, &netem)),
+                "overtake",
+            ),
+            (row("10.0.0.2", lossy(1_001, None)), None, "over 1 s"),
             (row("10.0.0.2 udp:7000", lossy(10, None)), None, "fragments"),
             (
                 row("10.0.0.2", lossy(10, None).with_rate("1mbit".parse().ok())),

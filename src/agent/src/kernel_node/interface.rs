@@ -3,6 +3,7 @@
 mod central;
 mod differences;
 pub(super) mod exemptions;
+mod in_flight;
 mod lab_hardware;
 
 use std::sync::atomic::Ordering;
@@ -133,8 +134,9 @@ impl ShapedInterface {
             |link| link.extend(row),
         );
         row.local.keeps_device = mode.decision.is_automatic;
-        let keeps_line = mode.is_replayed || self.link.as_ref().is_some_and(|link| link.keeps_line);
-        row.local.keeps_line = keeps_line && mode.decision.backend == Backend::Userspace;
+        let is_kept = self.link.as_ref().is_some_and(|link| link.keeps_line);
+        row.local.keeps_line =
+            mode.is_replayed || (is_kept && mode.decision.backend == Backend::Userspace);
         row
     }
 
@@ -296,21 +298,29 @@ impl ShapedInterface {
         backend: BackendChoice,
     ) -> Result<ApplyOutcome, NodeError> {
         self.preflight()?;
-        let abilities = self.abilities();
         let mode = self.mode_for_row(row, backend)?;
         let BackendDecision {
             backend, reason, ..
         } = mode.decision.clone();
-        let extended = self.extend(row, &mode);
-        let outcome = self.with_links(row, &mode, |tc| {
-            tc::impair(tc, &extended, backend, &abilities)
-        })?;
-        self.set_applied(row.clone(), mode);
+
+        self.hand_over(row, &mode)?;
+        let operations = self.drain_before(row, &mode) + self.install(row, mode)?;
         Ok(ApplyOutcome {
             backend,
             reason,
-            operations: outcome.operations,
+            operations,
         })
+    }
+
+    /// Brings the kernel to `row`, and returns the number of writes.
+    fn install(&mut self, row: &Row, mode: InstallMode) -> Result<usize, NodeError> {
+        let abilities = self.abilities();
+        let extended = self.extend(row, &mode);
+        let outcome = self.with_links(row, &mode, |tc| {
+            tc::impair(tc, &extended, mode.decision.backend, &abilities)
+        })?;
+        self.set_applied(row.clone(), mode);
+        Ok(outcome.operations)
     }
 
     pub(super) fn compare(
@@ -358,6 +368,13 @@ impl ShapedInterface {
         let mode = self.mode_for_timeline(order)?;
         let operations = self.dry_run(order, &mode)?;
         self.replay_mode = Some(mode.clone());
+        if let Some(first) = order.steps.first() {
+            let unreplayed = InstallMode {
+                is_replayed: false,
+                ..mode.clone()
+            };
+            self.hand_over(&first.change.on(&Row::default()), &unreplayed)?;
+        }
         self.prepare_device(order)?;
         Ok((mode.decision.backend, mode.decision.reason, operations))
     }

@@ -266,8 +266,17 @@ impl NodeControl for KernelNode {
         self.replay.forget();
         let rejections = self.rejections.len();
         self.adopt(RuleTimer::default())?;
-        let operations = self.kernel().clear(!self.expects_link)?;
-        Ok(operations + rejections)
+        let mut kernel = self.kernel();
+        Ok(kernel.drain() + kernel.clear(!self.expects_link)? + rejections)
+    }
+
+    fn shut_down(&mut self) -> Result<usize, RequestFailure> {
+        // The receivers of a lab's packets end with it, so nothing waits for those.
+        if self.expects_link {
+            self.replay.forget();
+            self.kernel().clear(false)?;
+        }
+        self.clear()
     }
 
     fn status(&mut self) -> Result<NodeStatus, RequestFailure> {

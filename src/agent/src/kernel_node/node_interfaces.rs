@@ -220,6 +220,24 @@ impl NodeInterfaces {
         applied
     }
 
+    /// Stops impairing new packets, and waits for those in flight. Returns the number of kernel
+    /// writes.
+    pub(super) fn drain(&mut self) -> usize {
+        let drains: Vec<_> = self
+            .all
+            .iter_mut()
+            .map(ShapedInterface::start_drain)
+            .collect();
+        let mut operations = 0;
+        for (interface, drain) in self.all.iter_mut().zip(drains) {
+            if let Some(drain) = drain {
+                interface.finish_drain(&drain);
+                operations += drain.operations;
+            }
+        }
+        operations
+    }
+
     /// Clears all interfaces. With `may_be_gone`, a deleted interface is not an error.
     pub(super) fn clear(&mut self, may_be_gone: bool) -> Result<usize, NodeError> {
         self.refresh()?;

@@ -37,6 +37,8 @@ pub(crate) struct EmulationCounters {
     pub(crate) overloads: u64,
     /// Number of packets that a delay line had no room for.
     pub(crate) overflowed: u64,
+    /// Number of periods in which a node's TCP senders were slowed down.
+    pub(crate) slowed: u64,
     /// Number of agent restarts.
     pub(crate) restarts: u64,
 }
@@ -55,6 +57,7 @@ impl EmulationCounters {
             late_micros: increase(self.late_micros, before.late_micros),
             overloads: increase(self.overloads, before.overloads),
             overflowed: increase(self.overflowed, before.overflowed),
+            slowed: increase(self.slowed, before.slowed),
             restarts: increase(self.restarts, before.restarts),
         }
     }
@@ -79,6 +82,7 @@ impl EmulationCounters {
             late_micros: self.late_micros + other.late_micros,
             overloads: self.overloads + other.overloads,
             overflowed: self.overflowed + other.overflowed,
+            slowed: self.slowed + other.slowed,
             restarts: self.restarts + other.restarts,
         }
     }
@@ -258,6 +262,12 @@ fn faults(steal: Option<f64>, emulation: EmulationCounters) -> impl Iterator<Ite
                 "More than {} % of the {LATE_PACKETS_CAVEAT}",
                 percent(MAX_LATE_PACKETS)
             ),
+        ),
+        (
+            emulation.slowed > 0,
+            "The delay line could not keep up and slowed the TCP senders down, so this machine \
+             limited their throughput."
+                .to_owned(),
         ),
         (
             emulation.restarts > 0,

@@ -381,6 +381,7 @@ fn emulation(status: &NodeStatus) -> EmulationCounters {
         late_micros: status.lateness.total_micros,
         overloads: status.lateness.overloads,
         overflowed: status.lateness.dropped,
+        slowed: status.lateness.slowed,
         restarts: longhaul_agent::worker_restarts::count(&status.restarts),
     }
 }

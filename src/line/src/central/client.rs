@@ -15,7 +15,7 @@ use crate::capture::CaptureSockets;
 use crate::counters::lock;
 use crate::frame_emitter::FrameEmitter;
 use crate::sender_output::EgressUse;
-use crate::{LineConfig, LineCounters, LineError, LinkUsage, Neighbour};
+use crate::{LineConfig, LineCounters, LineError, LinkUsage, Neighbour, sender_limit};
 use longhaul_core::log::OrLog;
 use longhaul_core::units::Span;
 use longhaul_shaping::{Hop, Impairment, PacketSelector};
@@ -70,12 +70,14 @@ impl Client {
         paths: &BTreeMap<PacketSelector, Impairment>,
     ) -> Result<(), LineError> {
         let emit = emit.into_sockets()?;
-        let sockets = emit.iter().chain(&capture.sockets);
+        let limit = sender_limit::open_setting();
+        let sockets = emit.iter().chain(&capture.sockets).chain(&limit);
         self.greet(&sockets.map(AsRawFd::as_raw_fd).collect::<Vec<_>>())?;
         self.ask(&Request::Attach {
             config: config.clone(),
             neighbours: neighbours.to_vec(),
             paths: to_row(paths),
+            has_limit: limit.is_some(),
         })?;
         self.emit = Some(emit);
         Ok(())

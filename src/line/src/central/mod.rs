@@ -24,11 +24,12 @@ use longhaul_shaping::{Hop, Impairment, PacketSelector, Row, RowPath};
 #[serde(rename_all = "snake_case")]
 enum Request {
     /// Serve the sockets that came with the first byte of the connection: the two that emit, then
-    /// those that capture.
+    /// those that capture. With `has_limit`, the node's limit of unsent data comes last.
     Attach {
         config: LineConfig,
         neighbours: Vec<Neighbour>,
         paths: Row,
+        has_limit: bool,
     },
     SetPaths(Row),
     SetLinks(Vec<Arc<Hop>>),

@@ -19,6 +19,7 @@ use crate::command_queue::{DelayLineCommand, SenderHandle};
 use crate::counters::lock;
 use crate::frame_emitter::FrameEmitter;
 use crate::interface_sender::InterfaceSender;
+use crate::sender_limit::SenderLimit;
 use crate::{LineError, schedule};
 
 const STACK_SIZE: usize = 256 << 10;
@@ -89,7 +90,7 @@ fn serve_connection(mut stream: &UnixStream, threads: Arc<Mutex<LineThreads>>) -
 fn receive_sockets(stream: &UnixStream) -> io::Result<Vec<OwnedFd>> {
     let mut byte = [0];
     let mut parts = [IoSliceMut::new(&mut byte)];
-    let mut space = nix::cmsg_space!([RawFd; MAX_SOCKETS + 2]);
+    let mut space = nix::cmsg_space!([RawFd; MAX_SOCKETS + 3]);
     let flags = MsgFlags::MSG_CMSG_CLOEXEC;
     let message = recvmsg::<()>(stream.as_raw_fd(), &mut parts, Some(&mut space), flags)?;
     let mut sockets = Vec::new();
@@ -121,8 +122,10 @@ impl Connection {
                 config,
                 neighbours,
                 paths,
+                has_limit,
             } => {
                 let mut sockets = std::mem::take(&mut self.sockets);
+                let limit = sockets.pop_if(|_| has_limit);
                 if sockets.len() < 3 {
                     let reason =
                         "the central delay line has too many open files; raise `ulimit -Hn`";
@@ -134,7 +137,8 @@ impl Connection {
                 let interface = config.capture;
                 let capture = Arc::new(CaptureSockets { interface, sockets });
                 let (id, commands) = lock(&self.threads).add_sender()?;
-                let sender = InterfaceSender::new(id, capture, &emit, schedule);
+                let mut sender = InterfaceSender::new(id, capture, &emit, schedule);
+                sender.limit = limit.map(SenderLimit::new);
                 self.handle = Some(SenderHandle::attach(
                     &commands,
                     sender,
