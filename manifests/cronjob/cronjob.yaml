@@ -93,19 +93,23 @@ spec:
                 - sh
                 - -c
                 - |
-                  refresh() {
-                    if [ -e /matrix/generate.sh ]; then
-                      (cd /matrix && sh -e generate.sh) > /tmp/matrix.csv ||
-                        { echo "error: generate.sh failed, so the matrix was not applied" >&2; return 2; }
-                      set -- /tmp/matrix.csv "$@"
-                    else
-                      set -- /matrix/matrix.csv "$@"
+                  fail() { echo "error: $1" >&2; exit 2; }
+                  (
+                    cd /matrix
+                    if [ -e generate.sh ] && [ -e matrix.csv ]; then
+                      fail "the ConfigMap has both generate.sh and matrix.csv; rename one"
+                    elif [ -e generate.sh ]; then
+                      sh -e generate.sh > /tmp/matrix.csv || fail "generate.sh failed"
+                      cd /tmp
+                    elif [ ! -e matrix.csv ]; then
+                      fail "the ConfigMap needs the key matrix.csv or generate.sh"
                     fi
-                    longhaul apply --kube --refresh "$@"
-                  }
-                  refresh "$@"
+                    longhaul apply --kube --refresh matrix.csv "$@"
+                  )
                   code=$?
-                  longhaul watch --kube --rounds 1 --append /recording/cluster.csv && exit $code
+                  longhaul watch --kube --rounds 1 --append /recording/cluster.csv || exit
+                  [ $code = 0 ] || echo "FAIL: not all nodes have got the new matrix; see above" >&2
+                  exit $code
                 - sh
               # Options of `longhaul apply`.
               args: ["--for=1h"]

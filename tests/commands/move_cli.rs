@@ -394,6 +394,23 @@ fn measurement_from_before_a_change_is_refused() {
 }
 
 #[test]
+fn measurement_is_refused_while_a_port_has_its_own_delay() {
+    let cluster = measured_cluster("20ms", "10m", seconds_ago(5));
+    for (selector, code, text) in [
+        ("10.0.0.2", 0, "delays measured"),
+        ("10.0.0.2 tcp:6379", 2, "differ by port"),
+    ] {
+        let paths = json!([{"to": "n2", "selectors": [selector], "delay": "10ms"}]);
+        let object = json!({
+            "metadata": {"name": "n1", "creationTimestamp": "2026-01-01T00:00:00Z"},
+            "spec": {"permanent": true, "paths": paths},
+        });
+        cluster.write("nodedelays", &json!({"items": [object]}));
+        cluster.assert_move("--traffic calls.csv --pin web --dry-run", code, text);
+    }
+}
+
+#[test]
 fn place_waits_for_the_measurement_after_a_change() {
     let cluster = measured_cluster("20ms", "60s", seconds_ago(30));
     cluster.change_delays(seconds_ago(10));

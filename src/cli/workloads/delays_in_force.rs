@@ -8,7 +8,7 @@ use longhaul_core::log::OrLog;
 use longhaul_core::message::{Message, Role};
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_kubernetes::workloads::{dated_delays, has_testbed, last_stored_change};
-use longhaul_rescheduler::measured_delays::{MeasuredDelays, OutdatedDelays};
+use longhaul_rescheduler::measured_delays::{MeasuredDelays, OutdatedDelays, ServiceRule};
 
 /// The longest interval between measurements for which a command waits.
 const MAX_INTERVAL: Duration = Duration::from_secs(60);
@@ -16,9 +16,14 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const UNDATED: &str = "the delays may have been cleared, or applied without --for, since their \
                        measurement; if so, pass the delays in force with --matrix";
 
+/// The measurement does not show the delays in force.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}. Try again later, or pass the delays in force with --matrix")]
-pub(super) struct NotMeasuredYet(OutdatedDelays);
+pub(super) enum NotMeasured {
+    #[error("{0}. Try again later, or pass the delays in force with --matrix")]
+    Outdated(OutdatedDelays),
+    #[error("{0}. Pass the delays that the application meets with --matrix")]
+    ServiceRule(ServiceRule),
+}
 
 /// Returns the measured delays, if there are any. Fails if longhaul has changed the delays since,
 /// and no new measurement comes soon.
@@ -30,8 +35,10 @@ pub(super) fn delays_in_force(kubectl: &Kubectl) -> anyhow::Result<Option<Measur
         let Some(mut delays) = dated_delays(kubectl)? else {
             return Ok(None);
         };
+        delays.check_services().map_err(NotMeasured::ServiceRule)?;
+        let changed_at = delays.changed_at;
         // `clear`, and a command that holds delays, leave no object with the time of their change.
-        if delays.changed_at.is_none() && has_testbed(kubectl)? {
+        if changed_at.is_none() && has_testbed(kubectl)? {
             if delays.interval <= MAX_INTERVAL {
                 delays.changed_at = Some(started_at);
             } else {
@@ -40,12 +47,15 @@ pub(super) fn delays_in_force(kubectl: &Kubectl) -> anyhow::Result<Option<Measur
         }
         let Err(outdated) = delays.check() else {
             delays.blind_spot.iter().for_each(|note| print_note(note));
-            return Ok(Some(delays));
+            return Ok(Some(MeasuredDelays {
+                changed_at,
+                ..delays
+            }));
         };
 
         // A measurement takes up to half of the interval.
         if delays.interval > MAX_INTERVAL || start.elapsed() > 2 * delays.interval {
-            return Err(NotMeasuredYet(outdated).into());
+            return Err(NotMeasured::Outdated(outdated).into());
         }
         if std::mem::take(&mut is_first) {
             let text = "waiting for the next measurement of the delays";

@@ -18,7 +18,7 @@ use longhaul_rescheduler::recommend::RecommendedMove;
 use longhaul_rescheduler::time::DurationWithUnit;
 use serde_json::json;
 
-use super::delays_in_force::{NotMeasuredYet, delays_in_force, watch_for_change};
+use super::delays_in_force::{NotMeasured, delays_in_force, watch_for_change};
 use super::move_output::{print_drain_advice, print_impact};
 use super::move_probes::MoveProbeArgs;
 use super::place::PlacementAdvice;
@@ -399,12 +399,16 @@ impl MovePlan {
             dated_delays(kubectl).map_err(anyhow::Error::from)
         };
         let matrix = measured.and_then(|measured| {
-            let checked = measured.map(|delays| delays.check().map(|()| delays.matrix));
-            Ok(checked.transpose()?)
+            let Some(delays) = measured else {
+                return Ok(None);
+            };
+            delays.check_services()?;
+            delays.check()?;
+            Ok(Some(delays.matrix))
         });
 
         matrix.or_else(|error| {
-            if must_be_safe && error.is::<NotMeasuredYet>() {
+            if must_be_safe && error.is::<NotMeasured>() {
                 return Err(error);
             }
             print_note(&format!(

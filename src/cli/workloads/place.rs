@@ -309,7 +309,8 @@ impl PlacementAdvice {
             print_note("--allow-trade-offs has no effect: this cost or policy always allows them");
         }
         let ignored = options.goal.ignored();
-        let (snapshot, traffic) = args.observe(kubectl, options.traffic, &ignored)?;
+        let (snapshot, mut traffic) = args.observe(kubectl, options.traffic, &ignored)?;
+        let window_start = SystemTime::now().checked_sub(traffic.window);
         traffic.notes.iter().for_each(|note| print_note(note));
         let workloads = snapshot.workloads();
         if let Some(name) = pin.iter().find(|name| !workloads.contains_key(*name)) {
@@ -323,6 +324,10 @@ impl PlacementAdvice {
             None if *by != CostObjective::Zones => delays_in_force(kubectl)?,
             _ => None,
         };
+        if measured.as_ref().and_then(|measured| measured.changed_at) > window_start {
+            // They would scale the prediction to delays that are no longer in force.
+            traffic.forget_response_times();
+        }
         let measured_at = measured.as_ref().map(|measured| measured.measured_at);
         let delays = options.delays.or(measured.map(|measured| measured.matrix));
         let restrictions = MoveRestrictions {

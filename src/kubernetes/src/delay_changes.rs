@@ -1,12 +1,13 @@
-//! Dates the last change of the stored delays, which outdates earlier measurements. Performs no
-//! I/O.
+//! Finds what a measurement misses of the stored delays: later changes, and rules for single
+//! services. Performs no I/O.
 
 use std::time::SystemTime;
 
+use longhaul_shaping::ProtocolPorts;
 use serde_json::Value;
 
 use crate::delay_lifetime::instant;
-use crate::node_delays::UnvalidatedNodeDelays;
+use crate::node_delays::{UnvalidatedNodeDelays, ValidatedSpec};
 use crate::node_timeline::last_step_at;
 
 /// Returns the last time up to `now` at which a `NodeDelays` object has changed its node's delays.
@@ -35,6 +36,18 @@ pub(crate) fn last_change(object: Value, now: SystemTime) -> Option<SystemTime> 
         }
     }
     changes.into_iter().max()
+}
+
+/// Returns `true` if a `NodeDelays` object now impairs some ports or protocols on their own.
+pub(crate) fn has_service_rule(object: Value, now: SystemTime) -> bool {
+    let spec = UnvalidatedNodeDelays::read(object)
+        .ok()
+        .and_then(|own| own.spec.ok());
+    let Some(Ok(ValidatedSpec::Delay(row, ..))) = spec.map(|spec| spec.task(now)) else {
+        return false;
+    };
+    let mut selectors = row.paths.iter().flat_map(|path| &path.selectors);
+    selectors.any(|selector| selector.service != ProtocolPorts::All)
 }
 
 #[cfg(test)]

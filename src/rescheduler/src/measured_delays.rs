@@ -18,7 +18,17 @@ pub struct MeasuredDelays {
     pub changed_at: Option<SystemTime>,
     /// The reason why such changes are unknown, if they are.
     pub blind_spot: Option<String>,
+    /// True if longhaul treats some ports or protocols differently, which pings cannot show.
+    pub has_service_rule: bool,
 }
+
+/// The measurement may not apply to the application's connections.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error(
+    "the nodes' delays differ by port or protocol, which the measurement cannot show; `longhaul \
+     status --kube` lists these rules"
+)]
+pub struct ServiceRule;
 
 /// The delays in force have not been measured yet.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
@@ -34,6 +44,15 @@ pub struct OutdatedDelays {
 }
 
 impl MeasuredDelays {
+    /// Fails unless all packets between two nodes get the delay that was measured.
+    pub fn check_services(&self) -> Result<(), ServiceRule> {
+        if self.has_service_rule {
+            Err(ServiceRule)
+        } else {
+            Ok(())
+        }
+    }
+
     /// Fails unless the measurement shows the delays in force.
     pub fn check(&self) -> Result<(), OutdatedDelays> {
         match self.changed_at {

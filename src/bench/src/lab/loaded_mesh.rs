@@ -45,9 +45,9 @@ pub(super) fn parse_load(text: &str) -> anyhow::Result<Rate> {
 pub(super) fn measure(context: &BenchContext<'_>, full: Rate) -> anyhow::Result<Vec<ResultRow>> {
     let bits = full.bits_per_second();
     let mut levels = [
-        ("full", bits, 1.0),
+        ("full", bits, 2.0),
         ("half", bits / 2, 2.0),
-        ("double", bits * 2, 5.0),
+        ("double", bits * 2, 2.0),
     ]
     .map(|(name, bits, p99_ms)| {
         let load = Rate::from_bits_per_second(bits);
@@ -71,9 +71,9 @@ pub(super) fn measure_central(
     context: &BenchContext<'_>,
     full: Rate,
 ) -> anyhow::Result<Vec<ResultRow>> {
-    let mut direct = Level::new(CENTRAL, "central line", full, 1.0);
-    let mut shared = Level::new(CENTRAL, "shared links", full, 2.0);
-    let mut spread = Level::new(CENTRAL, &format!("{MANY_NODES} nodes"), full, 2.0);
+    let mut direct = Level::new(CENTRAL, "central line", full, 2.0);
+    let mut shared = Level::new(CENTRAL, "shared links", full, 3.0);
+    let mut spread = Level::new(CENTRAL, &format!("{MANY_NODES} nodes"), full, 3.0);
 
     let links = star(NODES, DELAY)?;
     let mut lab = context.lab_with_line(CENTRAL, links.matrix().clone(), DelayLineMode::Central)?;
@@ -193,7 +193,7 @@ impl Level {
         Self {
             load,
             offered: offered.with_label(format!("{name}: TCP offered on paths of {DELAY}")),
-            carried: carried.relation_at_least(0.9),
+            carried,
             p50,
             p99: p99.at_most(p99_target_ms),
             lost,

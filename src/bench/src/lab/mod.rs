@@ -1,6 +1,7 @@
 //! `longhaul bench lab`: measures a lab's documented performance figures, using undelayed kernel
 //! networking as the baseline.
 
+mod accurate_stream;
 mod delay_accuracy;
 mod idle_agents;
 mod line_capacity;
@@ -76,6 +77,8 @@ enum LabBenchmark {
     Scale,
     /// Memory and CPU time of idle agents
     Rest,
+    /// Highest rate of one TCP stream at which the p99 error of its path stays within 1 ms
+    Stream,
     /// TCP throughput over a path with 10 ms delay (needs iperf3, optionally ethtool)
     Tcp,
     /// TCP throughput with very rare loss, compared with none (needs iperf3)
@@ -115,6 +118,7 @@ pub(super) fn run(args: &LabBenchArgs, out: &mut dyn Write) -> anyhow::Result<Ex
             LabBenchmark::Scale => verify_scaling::measure(&context),
             LabBenchmark::Links => shared_link_throughput::measure(&context),
             LabBenchmark::Rest => idle_agents::measure(&context),
+            LabBenchmark::Stream => accurate_stream::measure(&context),
             LabBenchmark::Tcp => tcp_throughput::measure(&context),
             LabBenchmark::Loss => rare_loss::measure(&context),
             LabBenchmark::Packets => packet_rate::measure(&context),

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 
+use super::accurate_stream::{self, DELAY, highest_gigabits};
 use super::packet_rate::search;
 use crate::results::{BaselineComparison, ResultRow, ResultUnit, median};
 use crate::setup::iperf::transfer;
@@ -16,12 +17,10 @@ use crate::setup::packet_stream::RunningStream;
 use crate::setup::{BenchContext, BenchNodes, uniform};
 use longhaul_core::remedy;
 use longhaul_core::topology::NodeIndex;
-use longhaul_core::units::{Delay, Rate, Span};
+use longhaul_core::units::{Rate, Span};
 
 pub(super) const NAME: &str = "rattan";
 
-/// One-way delay of the path.
-const DELAY: Delay = Delay::from_millis(10);
 /// Time for the TCP window to grow before measuring.
 const SETTLE: Duration = Duration::from_secs(1);
 
@@ -74,9 +73,22 @@ pub(super) fn measure(context: &BenchContext<'_>) -> anyhow::Result<Vec<ResultRo
         lab.clear()?;
     }
     lab.stop()?;
-    let mut rows = vec![stream, trip, packets];
+    let mut rows = vec![stream, measure_accurate(context)?, trip, packets];
     rows.extend(measure_loaded(context)?);
     Ok(rows)
+}
+
+/// Compares the accurate rates. These need a lab of their own, as they raise its buffers.
+fn measure_accurate(context: &BenchContext<'_>) -> anyhow::Result<ResultRow> {
+    let mut row = accurate_stream::row(NAME).relation_at_least(GOAL);
+    let mut lab = context.lab("rattan-stream", uniform(2, DELAY)?)?;
+    lab.apply()?;
+    for _ in context.repetitions("comparison with Rattan at accurate rates") {
+        let own = highest_gigabits(context, &lab)?;
+        row.push(own, highest_gigabits(context, &RattanPath::start()?)?);
+    }
+    lab.stop()?;
+    Ok(row)
 }
 
 /// Sends one stream on each of [`PATHS`] paths: those of one lab, and one for each Rattan process.

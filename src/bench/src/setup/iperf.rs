@@ -29,10 +29,15 @@ pub(crate) fn missing() -> Option<&'static str> {
 /// Raises the TCP buffer limits in every node, so that the window does not limit throughput on a
 /// high-latency path.
 pub(crate) fn raise_buffers(lab: &BenchLab) -> anyhow::Result<()> {
+    raise_node_buffers(lab, lab.matrix.len())
+}
+
+/// Like [`raise_buffers`], for the first `nodes` nodes of any network.
+pub(crate) fn raise_node_buffers(network: &dyn BenchNodes, nodes: usize) -> anyhow::Result<()> {
     let files = "/proc/sys/net/ipv4/tcp_rmem /proc/sys/net/ipv4/tcp_wmem";
     let script = format!("for file in {files}; do echo '{BUFFERS}' > $file || exit 1; done");
-    for node in 0..lab.matrix.len() {
-        let mut command = lab.command(node, "sh");
+    for node in 0..nodes {
+        let mut command = network.command(node, "sh");
         command.args(["-c", &script]);
         output(command, "", Duration::from_secs(10))
             .context("cannot raise the TCP buffer limits")?;

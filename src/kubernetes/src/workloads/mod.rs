@@ -19,7 +19,7 @@ use longhaul_matrix::DelayMatrix;
 use longhaul_rescheduler::api::{ApiClient, ApiError, list, list_map};
 use longhaul_rescheduler::measured_delays::MeasuredDelays;
 
-use crate::delay_changes::last_change;
+use crate::delay_changes::{has_service_rule, last_change};
 use crate::latency_matrix::measured_at;
 use crate::node_delays::DELAYS_PLURAL;
 use crate::node_latencies::LatenciesObject;
@@ -65,15 +65,21 @@ pub fn dated_delays(api: &dyn ApiClient) -> Result<Option<MeasuredDelays>, ApiEr
         return Ok(None);
     };
 
-    let (changed_at, blind_spot) = match last_stored_change(api) {
-        Ok(change) => (change, None),
+    let read = |object: Value| {
+        (
+            last_change(object.clone(), now),
+            has_service_rule(object, now),
+        )
+    };
+    let (stored, blind_spot) = match stored_delays(api, read) {
+        Ok(stored) => (stored, None),
         // The roles of earlier releases lack this right.
         Err(error @ ApiError::Forbidden(_)) => {
             let why = format!(
                 "cannot tell whether the delays have changed since their measurement; apply the \
                  manifests of this version: {error}"
             );
-            (None, Some(why))
+            (Vec::new(), Some(why))
         }
         Err(error) => return Err(error),
     };
@@ -82,7 +88,8 @@ pub fn dated_delays(api: &dyn ApiClient) -> Result<Option<MeasuredDelays>, ApiEr
         matrix,
         measured_at,
         interval,
-        changed_at,
+        changed_at: stored.iter().filter_map(|(change, _)| *change).max(),
+        has_service_rule: stored.iter().any(|(_, has_rule)| *has_rule),
         blind_spot,
     }))
 }
@@ -90,10 +97,19 @@ pub fn dated_delays(api: &dyn ApiClient) -> Result<Option<MeasuredDelays>, ApiEr
 /// Returns the last time at which a `NodeDelays` object has changed the delays, if there is one.
 pub fn last_stored_change(api: &dyn ApiClient) -> Result<Option<SystemTime>, ApiError> {
     let now = SystemTime::now();
-    let path = format!("/apis/{GROUP}/{VERSION}/{DELAYS_PLURAL}");
-    match list_map(api, &path, |object| last_change(object, now)) {
-        Err(ApiError::NotFound(_)) => Ok(None),
-        changes => Ok(changes?.into_iter().flatten().max()),
+    let changes = stored_delays(api, |object| last_change(object, now))?;
+    Ok(changes.into_iter().flatten().max())
+}
+
+/// Applies `read` to each `NodeDelays` object.
+fn stored_delays<T>(api: &dyn ApiClient, read: impl Fn(Value) -> T) -> Result<Vec<T>, ApiError> {
+    match list_map(
+        api,
+        &format!("/apis/{GROUP}/{VERSION}/{DELAYS_PLURAL}"),
+        read,
+    ) {
+        Err(ApiError::NotFound(_)) => Ok(Vec::new()),
+        stored => stored,
     }
 }
 

@@ -5,7 +5,7 @@ use longhaul_policies::placement;
 
 use crate::api::ApiError;
 use crate::credentials::CredentialsError;
-use crate::measured_delays::OutdatedDelays;
+use crate::measured_delays::{OutdatedDelays, ServiceRule};
 use crate::recommend::RecommendError;
 use crate::traffic::TrafficError;
 
@@ -36,6 +36,8 @@ pub(super) enum PeriodicCheckError {
     SlowProbe(String),
     #[error(transparent)]
     Outdated(#[from] OutdatedDelays),
+    #[error(transparent)]
+    ServiceRule(#[from] ServiceRule),
     #[error(transparent)]
     Parameter(#[from] ParameterError),
     #[error(transparent)]

@@ -393,6 +393,7 @@ impl<'a> NamespaceMonitor<'a> {
         if spec.by != CostObjective::Zones
             && let Some(measured) = &measured
         {
+            measured.check_services()?;
             measured.check()?;
         }
         let request = RecommendationRequest {

@@ -60,6 +60,7 @@ impl Network {
             interval: Duration::from_secs(INTERVAL),
             changed_at: self.last_change().map(|second| at(second).0),
             blind_spot: None,
+            has_service_rule: false,
         }
     }
 }

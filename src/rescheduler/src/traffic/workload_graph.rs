@@ -207,6 +207,17 @@ pub struct TrafficGraph {
 }
 
 impl TrafficGraph {
+    /// Removes the response times, as when the delays have changed within the window.
+    pub fn forget_response_times(&mut self) {
+        let parts = self.pairs.values_mut().flat_map(BTreeMap::values_mut);
+        let relayed = self.relayed.values_mut().map(|(_, edge)| edge);
+        for edge in self.edges.values_mut().chain(parts).chain(relayed) {
+            edge.milliseconds = None;
+            edge.samples.response_ms = Moments::default();
+        }
+        self.response_times.clear();
+    }
+
     pub(crate) fn new(source: &str, window: Duration) -> Self {
         Self {
             source: source.to_owned(),
