@@ -282,7 +282,8 @@ impl InterfaceSender {
     }
 
     fn adjust_limit(&mut self, now: MonotonicTime) {
-        let is_limited = self.limit.as_mut().is_some_and(|limit| limit.advance(now));
+        let priority = self.shared.priority.get().copied();
+        let is_limited = (self.limit.as_mut()).is_some_and(|limit| limit.advance(now, priority));
         add(&self.shared.numbers.slowed, u64::from(is_limited));
     }
 

@@ -13,8 +13,10 @@ use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use self::policy::LimitPolicy;
+use crate::cpu_priority::CpuPriority;
 use crate::monotonic_time::MonotonicTime;
 use longhaul_core::log::OrLog;
+use longhaul_core::units::Span;
 
 const SETTING: &str = "/proc/sys/net/ipv4/tcp_notsent_lowat";
 /// The kernel's default.
@@ -35,6 +37,19 @@ pub(crate) fn open_setting() -> Option<OwnedFd> {
     let file = IS_ALLOWED.load(Ordering::Relaxed).then(open)?;
     file.or_log("cannot open the limit of unsent data")
         .map(OwnedFd::from)
+}
+
+/// Returns the total time for which the calling thread has waited for a CPU, if the kernel counts it.
+fn time_waited() -> Option<Span> {
+    thread_local! {
+        static STATISTICS: Option<File> =
+            File::open("/proc/thread-self/schedstat").or_log("cannot read the scheduler's counts");
+    }
+
+    let mut buffer = [0; 64];
+    let length = STATISTICS.with(|file| file.as_ref()?.read_at(&mut buffer, 0).ok())?;
+    let nanos = str::from_utf8(&buffer[..length]).ok()?.split(' ').nth(1)?;
+    nanos.parse().ok().map(Span::from_nanos)
 }
 
 /// The limit on the unsent data of a node's sockets. Dropping it lifts the limit.
@@ -64,8 +79,13 @@ impl SenderLimit {
     }
 
     /// Sets or lifts the limit. Returns `true` about ten times a second while it is set.
-    pub(crate) fn advance(&mut self, now: MonotonicTime) -> bool {
-        if !self.policy.advance(now) {
+    pub(crate) fn advance(&mut self, now: MonotonicTime, priority: Option<CpuPriority>) -> bool {
+        // Other threads also wait for ordinary programs, which need not be senders.
+        let is_real_time = priority == Some(CpuPriority::RealTime);
+        if !self
+            .policy
+            .advance(now, || is_real_time.then(time_waited).flatten())
+        {
             return false;
         }
         if self.is_set || self.policy.is_limiting() {

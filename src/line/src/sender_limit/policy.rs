@@ -9,19 +9,22 @@ use longhaul_core::units::Span;
 const SLOT: Span = Span::from_millis(100);
 /// The number of packets in a slot below which the node does not cause the overload.
 const MIN_PACKETS: u64 = 10;
-/// The share of late packets from which a slot is late.
+/// The share of late packets from which a slot is strained.
 const MIN_LATE_PERCENT: u64 = 10;
-/// The number of late slots among the last `HISTORY` from which the senders are slowed down.
-const MIN_LATE_SLOTS: u32 = 4;
+/// The share of a slot that the thread must have waited for other lines. Lines per node fill the
+/// CPUs and slow the programs down long before packets are late, which they then are in bursts.
+const MIN_WAITING_PERCENT: u64 = 20;
+/// The number of strained slots among the last `HISTORY` from which the senders are slowed down.
+const MIN_STRAINED_SLOTS: u32 = 4;
 const HISTORY: u32 = 10;
 /// The limit removes the lateness, so only a fall of the traffic can end it: by this factor, and
 /// for this many slots.
-const RELIEF_FACTOR: u64 = 4;
+const RELIEF_FACTOR: u64 = 8;
 const RELIEF_SLOTS: u32 = 20;
 
 #[derive(Debug, Clone, Copy)]
 enum State {
-    /// Holds a bit for each recent slot, which is set if the slot was late.
+    /// Holds a bit for each recent slot, which is set if the slot was strained.
     Watching(u32),
     Limiting {
         /// The packets of the last slot before the limit.
@@ -36,6 +39,8 @@ pub(super) struct LimitPolicy {
     slot_end: MonotonicTime,
     packets: u64,
     late: u64,
+    /// The thread's total time of waiting at the start of the slot, if it was read.
+    waited: Option<Span>,
 }
 
 impl LimitPolicy {
@@ -45,6 +50,7 @@ impl LimitPolicy {
             slot_end: MonotonicTime::START,
             packets: 0,
             late: 0,
+            waited: None,
         }
     }
 
@@ -62,46 +68,58 @@ impl LimitPolicy {
         self.late += u64::from(lateness > LATE);
     }
 
-    /// Judges the current slot if it is over. Returns `true` if so.
-    pub(super) fn advance(&mut self, now: MonotonicTime) -> bool {
+    /// Judges the current slot if it is over, and then returns `true`. `waited` reads the total time
+    /// for which the thread has waited for other lines.
+    pub(super) fn advance(
+        &mut self,
+        now: MonotonicTime,
+        waited: impl FnOnce() -> Option<Span>,
+    ) -> bool {
         if now < self.slot_end {
             return false;
         }
         let packets = std::mem::take(&mut self.packets);
         let late = std::mem::take(&mut self.late);
-        let empty_slots = now.since(self.slot_end).as_nanos() / SLOT.as_nanos();
+        let overrun = now.since(self.slot_end).as_nanos();
         self.slot_end = now.plus(SLOT);
 
-        self.state = match self.state {
-            State::Watching(history) => {
-                let is_late = packets >= MIN_PACKETS && 100 * late >= MIN_LATE_PERCENT * packets;
-                let history =
-                    (history << 1 | u32::from(is_late)) << empty_slots.min(HISTORY.into());
-                let history = history % (1 << HISTORY);
-                if history.count_ones() < MIN_LATE_SLOTS {
-                    State::Watching(history)
-                } else {
-                    State::Limiting {
-                        load: packets,
-                        calm_slots: 0,
-                    }
-                }
-            }
-            State::Limiting { load, .. } if packets >= MIN_PACKETS.max(load / RELIEF_FACTOR) => {
-                State::Limiting {
-                    load,
-                    calm_slots: 0,
-                }
-            }
-            State::Limiting { load, calm_slots } if calm_slots + 1 < RELIEF_SLOTS => {
-                State::Limiting {
-                    load,
-                    calm_slots: calm_slots + 1,
-                }
-            }
-            State::Limiting { .. } => State::Watching(0),
-        };
+        let is_busy = packets >= MIN_PACKETS;
+        let before = std::mem::replace(&mut self.waited, is_busy.then(waited).flatten());
+        let has_waited = before.zip(self.waited).is_some_and(|(before, after)| {
+            100 * after.as_nanos().saturating_sub(before.as_nanos())
+                >= MIN_WAITING_PERCENT * (SLOT.as_nanos() + overrun)
+        });
+        let is_strained = has_waited || (is_busy && 100 * late >= MIN_LATE_PERCENT * packets);
+
+        self.state = self
+            .state
+            .after(packets, is_strained, overrun / SLOT.as_nanos());
         true
+    }
+}
+
+impl State {
+    /// Returns the state after a slot, and after the empty slots that followed it.
+    fn after(self, packets: u64, is_strained: bool, empty_slots: u64) -> Self {
+        let (load, calm_slots) = match self {
+            Self::Watching(history) => {
+                let history = (history << 1) | u32::from(is_strained);
+                let history = (history << empty_slots.min(HISTORY.into())) % (1 << HISTORY);
+                if history.count_ones() < MIN_STRAINED_SLOTS {
+                    return Self::Watching(history);
+                }
+                (packets, 0)
+            }
+            Self::Limiting { load, calm_slots } => {
+                let is_calm = !is_strained && packets < MIN_PACKETS.max(load / RELIEF_FACTOR);
+                (load, if is_calm { calm_slots + 1 } else { 0 })
+            }
+        };
+        if calm_slots < RELIEF_SLOTS {
+            Self::Limiting { load, calm_slots }
+        } else {
+            Self::Watching(0)
+        }
     }
 }
 
@@ -110,8 +128,9 @@ mod tests {
     use super::*;
 
     /// Returns the milliseconds at which the limit begins or ends. `traffic` maps each millisecond
-    /// to a number of packets and their lateness in milliseconds.
-    fn changes(traffic: impl Fn(u64) -> (u64, u64)) -> Vec<u64> {
+    /// to a number of packets and their lateness in milliseconds. The thread waits for `percent` of
+    /// the time.
+    fn changes(percent: u64, traffic: impl Fn(u64) -> (u64, u64)) -> Vec<u64> {
         let mut policy = LimitPolicy::new();
         let mut changes = Vec::new();
         for millis in 0..20_000 {
@@ -119,7 +138,7 @@ mod tests {
             let (packets, lateness) = traffic(millis);
             let was_limiting = policy.is_limiting();
             if packets > 0 || policy.next_check().is_some() {
-                policy.advance(now);
+                policy.advance(now, || Some(Span::from_micros(10 * percent * millis)));
             }
             for _ in 0..packets {
                 policy.count(Span::from_millis(lateness));
@@ -131,8 +150,8 @@ mod tests {
 
     #[test]
     fn limit_lasts_as_long_as_the_load() {
-        for after in [0, 2] {
-            let found = changes(|millis| match millis {
+        for after in [0, 1] {
+            let found = changes(0, |millis| match millis {
                 ..1_000 => (10, 0),
                 1_000..1_400 => (10, 5),
                 1_400..9_000 => (7, 0),
@@ -150,6 +169,12 @@ mod tests {
             _ => (0, 0),
         };
         let pings = |millis| (u64::from(millis % 20 == 0), 30);
-        assert_eq!([changes(stalls), changes(pings)], [[0; 0]; 2]);
+        assert_eq!([changes(0, stalls), changes(50, pings)], [[0; 0]; 2]);
+    }
+
+    #[test]
+    fn lines_that_wait_for_each_other_are_relieved_before_they_are_late() {
+        assert_eq!(changes(15, |_| (10, 0)), [0; 0]);
+        assert_eq!(changes(25, |_| (10, 0)), [500]);
     }
 }
