@@ -3,9 +3,10 @@
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, Output, Stdio};
+use std::time::Duration;
 
 use longhaul_harness::scheduling::line_policy;
-use longhaul_harness::skip_without_namespaces;
+use longhaul_harness::{skip_without_namespaces, wait_until};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getsid};
 use serde_json::Value;
@@ -199,6 +200,69 @@ fn lines_have_their_own_groups_and_programs_keep_their_priority() {
         let outside = Command::new("cut").args(fields).output().unwrap();
         assert_eq!(inside.stdout, outside.stdout, "{}", describe(&inside));
         kill(Pid::from_raw(lab.id().cast_signed()), Signal::SIGTERM).unwrap();
+        lab.wait().unwrap();
+    }
+}
+
+/// Sends a datagram every millisecond until its input ends.
+const FLOOD: &str = "
+import select, socket, sys
+sender = socket.socket(type=socket.SOCK_DGRAM)
+print('ready', flush=True)
+while not select.select([sys.stdin], [], [], 0.001)[0]:
+    sender.sendto(b'x', ('10.77.0.2', 9))
+";
+
+const UNSENT_LIMIT: &str = "/proc/sys/net/ipv4/tcp_notsent_lowat";
+
+fn unsent_limit(user: &User, node: &str) -> String {
+    let limit = user.succeed(&["lab", "exec", node, "--", "cat", UNSENT_LIMIT]);
+    limit.trim().to_owned()
+}
+
+/// Pauses the lines for most of a second and a half, in short spells.
+fn stutter(user: &User) {
+    for _ in 0..30 {
+        for (signal, millis) in [(Signal::SIGSTOP, 40), (Signal::SIGCONT, 10)] {
+            signal_lines(user, signal);
+            std::thread::sleep(Duration::from_millis(millis));
+        }
+    }
+}
+
+#[test]
+fn senders_are_slowed_only_while_the_line_cannot_keep_up() {
+    skip_without_namespaces!();
+    for line in ["per-node", "central"] {
+        let user = user();
+        user.write("flood.py", FLOOD);
+        let mut lab = lab_up(&user, line);
+        let default = unsent_limit(&user, "n1");
+        let choose = format!("echo 65536 > {UNSENT_LIMIT}");
+        let mut flood = start(&user, "lab exec n1 -- /usr/bin/python3 flood.py");
+        await_line(&mut flood, "ready");
+
+        wait_until("the senders are slowed", || {
+            stutter(&user);
+            unsent_limit(&user, "n1") == "131073"
+        });
+        assert!(describe(&user.run(&["status"])).contains("TCP senders were slowed down"));
+        drop(flood.stdin.take());
+        flood.wait().unwrap();
+        wait_until("the limit is lifted", || {
+            unsent_limit(&user, "n1") == default
+        });
+
+        user.succeed(&["lab", "exec", "n1", "--", "sh", "-c", &choose]);
+        let mut flood = start(&user, "lab exec n1 -- /usr/bin/python3 flood.py");
+        await_line(&mut flood, "ready");
+        stutter(&user);
+        drop(flood.stdin.take());
+        flood.wait().unwrap();
+        user.succeed(&["clear"]);
+        assert_eq!(unsent_limit(&user, "n1"), "65536");
+
+        user.succeed(&["lab", "down"]);
         lab.wait().unwrap();
     }
 }
