@@ -182,6 +182,7 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     })?;
     note_ignored(&delays.table, Some(&testbed));
     let mut messages = notes(&testbed, &intended);
+    messages.extend(longhaul_testbed::netem_caveats(&outcome).map(Message::note));
     messages.push(Message::detail(format!(
         "{}, {}",
         writes(operations),

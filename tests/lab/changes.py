@@ -49,7 +49,7 @@ def longhaul(*words):
 def draw(rng):
     """Returns the arguments of a change."""
     delay = rng.choice(DELAYS_MS)
-    kind = rng.choice(["apply", "apply", "set", "timed", "undo", "clear", "replay"])
+    kind = rng.choice(["apply", "apply", "set", "timed", "undo", "clear", "replay", "service"])
     if kind == "apply":
         with open("next.csv", "w") as file:
             file.write(f"a,b\n0,{delay}\n0,0\n")
@@ -63,6 +63,7 @@ def draw(rng):
     return {
         "set": ["set", "a", "b", "--delay", f"{delay}ms"],
         "timed": ["set", "a", "b", "--delay", f"{delay}ms", "--for", "1s"],
+        "service": ["set", "a", "b", "--delay", f"{delay}ms", "--only", "udp:7000"],
         "undo": ["set", "--clear"],
         "clear": ["clear"],
     }[kind]

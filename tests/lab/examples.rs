@@ -56,7 +56,7 @@ const ENDLESS: [&str; 10] = [
 
 /// Substrings that identify examples which need hosts, a cluster, containers or longhaul's kernel,
 /// each with the error text that is expected without them.
-const ELSEWHERE: [(&str, &str); 10] = [
+const ELSEWHERE: [(&str, &str); 9] = [
     ("--containers", "container"),
     ("--virtual", "needs longhaul's kernel"),
     ("longhaul kernel", "kernel"),
@@ -64,7 +64,6 @@ const ELSEWHERE: [(&str, &str); 10] = [
     ("--targets", "the name does not resolve"),
     ("--kube", "no cluster here"),
     ("| kubectl", "no cluster here"),
-    ("kubectl -n", "no cluster here"),
     ("--compose", "compose"),
     ("longhaul ci", "compose"),
 ];

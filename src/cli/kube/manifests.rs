@@ -58,19 +58,19 @@ enum ManifestSetCommand {
         #[command(flatten)]
         image: ImageArg,
     },
-    /// Job that regularly applies a matrix to the nodes of `testbed`, and records a measurement
+    /// Job that refreshes the nodes' delays, and records them
     #[command(
         name = "cronjob",
         mut_arg("image", |arg| arg.default_value(DEFAULT_JOB_IMAGE).help("Container image with longhaul, kubectl and a shell")),
         after_help = "\
 Example:
   longhaul manifests cronjob | kubectl apply -f -
-  kubectl -n longhaul-cronjob create configmap matrix --from-file=matrix.csv=net.csv
 
-To build the CronJob's image, and to copy its recording, see docs/kubernetes/replay.md."
+The CronJob reads the key matrix.csv or generate.sh of the ConfigMap `matrix`, in the namespace
+longhaul-cronjob. To build its image, and to copy its recording, see docs/kubernetes/replay.md."
     )]
     CronJob(CronJobArgs),
-    /// Agents that delay the packets of individual pods, from inside their network namespaces
+    /// Agents that delay the packets of individual pods
     #[command(after_help = "Example:\n  longhaul manifests pods | kubectl apply -f -")]
     Pods {
         #[command(flatten)]

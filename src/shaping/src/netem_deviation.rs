@@ -67,19 +67,23 @@ impl NetemDeviation {
     /// Returns a way in which netem would deviate when `before` is replaced by `after`.
     pub fn in_change(before: &Row, after: &Row) -> Option<Self> {
         let [before, after] = [before, after].map(collapsed);
-        let found = successors(&before, &after).find_map(|(old, new)| {
-            let is_reseeded = new.is_some_and(|new| new.seed.is_some() && new.seed != old.seed);
-            if old.rate.is_some() && new.is_none_or(|new| new.rate != old.rate) {
-                Some(Self::RateChange)
-            } else if new != Some(old)
-                && !is_reseeded
-                && (old.seed.is_some() || depends_on_earlier_packets(old))
-            {
-                Some(Self::RandomStateChange)
-            } else {
-                None
-            }
-        });
+        let paths = by_selector(&after);
+        let found = by_selector(&before)
+            .into_iter()
+            .find_map(|(selector, old)| {
+                let new = paths.get(&selector).copied();
+                let is_reseeded = new.is_some_and(|new| new.seed.is_some() && new.seed != old.seed);
+                if old.rate.is_some() && new.is_none_or(|new| new.rate != old.rate) {
+                    Some(Self::RateChange)
+                } else if new != Some(old)
+                    && !is_reseeded
+                    && (old.seed.is_some() || depends_on_earlier_packets(old))
+                {
+                    Some(Self::RandomStateChange)
+                } else {
+                    None
+                }
+            });
         found.or_else(|| (largest_fall(&before, &after) > Span::ZERO).then_some(Self::ShorterDelay))
     }
 }
@@ -93,29 +97,27 @@ pub fn longest_delay(row: &Row) -> Delay {
     delays.max().unwrap_or(Delay::ZERO)
 }
 
-/// Returns the time by which a packet under `after` could overtake one under `before`, on a path
-/// that both have.
+/// Returns the time by which a packet under `after` could overtake one under `before`, to a
+/// destination that both impair.
 pub fn largest_fall(before: &Row, after: &Row) -> Span {
-    let falls = successors(before, after).filter_map(|(old, new)| {
-        let new = new.filter(|new| new.expected_loss() < 1.0)?;
-        old.delay.as_nanos().checked_sub(new.delay.as_nanos())
+    let [before, after] = [before, after].map(by_selector);
+    let falls = before.keys().chain(after.keys()).filter_map(|selector| {
+        // A service without a rule of its own takes the path.
+        let [old, new] = [&before, &after].map(|paths| {
+            (paths.get(selector)).or_else(|| paths.get(&PacketSelector::all(selector.prefix)))
+        });
+        let new = new.filter(|new| new.delay > Delay::ZERO || new.expected_loss() < 1.0)?;
+        old?.delay.as_nanos().checked_sub(new.delay.as_nanos())
     });
     Span::from_nanos(falls.max().unwrap_or(0))
 }
 
-/// Returns the impairment of each selector of `before`, with the one that `after` gives it.
-fn successors<'a>(
-    before: &'a Row,
-    after: &'a Row,
-) -> impl Iterator<Item = (&'a Impairment, Option<&'a Impairment>)> {
-    let by_selector = |row: &'a Row| {
-        row.paths.iter().flat_map(|path| {
-            let selectors = path.selectors.iter();
-            selectors.map(|selector| (selector, &path.impairment))
-        })
-    };
-    let new: BTreeMap<&PacketSelector, &Impairment> = by_selector(after).collect();
-    by_selector(before).map(move |(selector, old)| (old, new.get(selector).copied()))
+fn by_selector(row: &Row) -> BTreeMap<PacketSelector, &Impairment> {
+    let paths = row.paths.iter().flat_map(|path| {
+        let selectors = path.selectors.iter();
+        selectors.map(|selector| (*selector, &path.impairment))
+    });
+    paths.collect()
 }
 
 /// Returns `row` with the impairments that netem would implement in place of routes.

@@ -170,6 +170,16 @@ pub(crate) fn backend_note<'a>(
     (!noteworthy.is_empty()).then(|| backends_in_words(&noteworthy))
 }
 
+/// Returns a note if netem applies impairments that it does not emulate exactly.
+pub fn netem_caveats(outcomes: &[ApplyOutcome]) -> Option<String> {
+    // Agents append the deviations to the reason for their choice.
+    let deviating = outcomes
+        .iter()
+        .filter(|outcome| outcome.backend == Backend::Netem && outcome.reason.contains("; "));
+    let deviating: Vec<ApplyOutcome> = deviating.cloned().collect();
+    (!deviating.is_empty()).then(|| backends_in_words(&deviating))
+}
+
 /// Describes the backends in use, such as "backend userspace (this kernel or user has no netem;
 /// …)". Lists each one if the nodes differ.
 pub fn backends_in_words(apply_outcomes: &[ApplyOutcome]) -> String {

@@ -58,7 +58,7 @@ pub mod user_account;
 pub use abilities::{
     ContainerChange, MemberHosts, NodeEvent, ProbePlanner, Sessions, Standalone, WaitForEndFn,
 };
-pub use apply::backends_in_words;
+pub use apply::{backends_in_words, netem_caveats};
 pub use error::{ErrorKind, TestbedError};
 pub use node_operations::{NodeFailure, OperationError};
 pub use path_measurement::{MeasureOptions, MeasurementData, MeasurementStart};

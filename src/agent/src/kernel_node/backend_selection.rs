@@ -140,6 +140,14 @@ mod tests {
                 Some((&first, &netem)),
                 "overtake",
             ),
+            (
+                Row::from_iter(
+                    [&first, &row("10.0.0.2 tcp:80", lossy(9, None))]
+                        .map(|row| row.paths[0].clone()),
+                ),
+                Some((&first, &netem)),
+                "overtake",
+            ),
             (row("10.0.0.2", lossy(1_001, None)), None, "over 1 s"),
             (row("10.0.0.2 udp:7000", lossy(10, None)), None, "fragments"),
             (

@@ -133,7 +133,7 @@ impl ShapedInterface {
             || self.exemptions.apply(row.clone()),
             |link| link.extend(row),
         );
-        row.local.keeps_device = mode.decision.is_automatic;
+        row.local.keeps_device = true;
         let is_kept = self.link.as_ref().is_some_and(|link| link.keeps_line);
         row.local.keeps_line =
             mode.is_replayed || (is_kept && mode.decision.backend == Backend::Userspace);

@@ -90,7 +90,7 @@ impl ShapedInterface {
         };
         let fall = largest_fall(&last.row, row).as_duration();
         let present = last.row.clone();
-        if fall.is_zero() || !mode.decision.is_automatic || !self.holds_packets() {
+        if fall.is_zero() || !self.holds_packets() {
             return Ok(());
         }
 
