@@ -5,8 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 use hyper::header::{HOST, HeaderValue};
 
 use super::custom_resource::{EntryPoint, ProbeSpec, Scheme};
+use super::data_sources::TrafficAndDelaySource;
 use super::error::PeriodicCheckError;
-use super::namespace_monitor::TrafficAndDelaySource;
 use crate::api::ApiClient;
 use crate::cluster::ClusterSnapshot;
 use crate::credentials::{Credentials, CredentialsError};

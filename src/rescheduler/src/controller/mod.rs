@@ -5,6 +5,7 @@
 //! a restart is stored in the `Rescheduler`'s status.
 
 mod custom_resource;
+mod data_sources;
 mod delay_changes;
 mod entry_probes;
 mod error;
@@ -20,7 +21,7 @@ mod tests;
 mod withheld_gain;
 
 pub(crate) use custom_resource::NAME;
+pub use data_sources::{DataSources, TrafficAndDelaySource};
 pub use metrics::Metrics;
-pub use namespace_monitor::{DataSources, TrafficAndDelaySource};
 pub use reconciler::Controller;
 pub use status_overview::ReschedulerOverview;

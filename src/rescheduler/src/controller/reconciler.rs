@@ -9,8 +9,9 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::custom_resource::{Mode, MoveRound, NAME, Spec, Status};
+use super::data_sources::TrafficAndDelaySource;
 use super::metrics::{GaugeValues, Metrics};
-use super::namespace_monitor::{HEALTH_PROBES, NamespaceMonitor, TrafficAndDelaySource};
+use super::namespace_monitor::{HEALTH_PROBES, NamespaceMonitor};
 use super::round_evaluation::EntryHealth;
 use super::round_planner::{READY, RoundPlanner};
 use crate::TRIAL_NAMESPACE;
