@@ -23,7 +23,12 @@ fn probe_delays_match_matrix() {
         user.write("net.csv", MATRIX);
         let backend = verify(&user, "auto");
         if std::env::var_os("LONGHAUL_UML").is_some() {
-            assert_eq!(backend, "netem");
+            if user.is_other() {
+                assert_eq!(backend, "userspace");
+                assert_eq!(verify(&user, "netem"), "netem");
+            } else {
+                assert_eq!(backend, "netem");
+            }
         }
         if backend == "netem" {
             assert_eq!(verify(&user, "userspace"), "userspace");
@@ -34,7 +39,7 @@ fn probe_delays_match_matrix() {
 #[test]
 fn ping_times_match_matrix() {
     skip_without_namespaces!();
-    let user = User::all().pop().unwrap();
+    let user = User::all().remove(0);
     user.write("net.csv", MATRIX);
     for backend in ["auto", "userspace"] {
         user.succeed(&["lab", "up", "net.csv", "--backend", backend, "--detach"]);

@@ -46,9 +46,8 @@ def longhaul(*words):
     return subprocess.run(["longhaul", *words], check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
-def draw(rng):
-    """Returns the arguments of a change."""
-    delay = rng.choice(DELAYS_MS)
+def draw(rng, delay):
+    """Returns the arguments of a change that starts with `delay`, if it has one."""
     kind = rng.choice(["apply", "apply", "set", "timed", "undo", "clear", "replay", "service"])
     if kind == "apply":
         with open("next.csv", "w") as file:
@@ -78,11 +77,13 @@ def main(seed):
 
     changes = []
     for slot in range(1, CHANGES + 1):
-        words = draw(rng)
+        delay = rng.choice(DELAYS_MS)
+        words = draw(rng, delay)
         sleep_until(start + slot * SLOT)
         longhaul(*words)
         status = json.loads(longhaul("status", "--json"))["nodes"]["a"]
-        changes.append({"packet": round(slot * SLOT / GAP), "command": words, "backend": status["backend"]})
+        packet = round(slot * SLOT / GAP)
+        changes.append({"packet": packet, "command": words, "delay_ms": delay, "backend": status["backend"]})
 
     sender.wait()
     print(json.dumps({"sent": PACKETS, "changes": changes, "arrivals": json.loads(receiver.communicate()[0])}))

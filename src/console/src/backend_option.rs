@@ -7,7 +7,8 @@ use longhaul_shaping::BackendChoice;
 /// The backend that delays packets on the agents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub enum BackendName {
-    /// As root, use netem if it is available and emulates the impairments exactly, otherwise userspace
+    /// As root, use netem if it is available and emulates the impairments exactly, otherwise
+    /// userspace
     #[default]
     Auto,
     /// The Linux kernel's network emulator

@@ -111,7 +111,8 @@ fn programs(release: Option<&str>) -> Result<PathBuf, SkipReason> {
 }
 
 /// Starts a cluster whose nodes have longhaul's image and the images in `others`, given as pairs of
-/// image name and program; neighbours with one name share an image. Reports a skip and returns `None` if this machine cannot run a cluster.
+/// image name and program; neighbours with one name share an image. Reports a skip and returns
+/// `None` if this machine cannot run a cluster.
 pub(crate) fn start(nodes: usize, network: &str, others: &[(&str, PathBuf)]) -> Option<Cluster> {
     start_release(None, nodes, network, others)
 }

@@ -39,7 +39,8 @@ pub(crate) fn open_setting() -> Option<OwnedFd> {
         .map(OwnedFd::from)
 }
 
-/// Returns the total time for which the calling thread has waited for a CPU, if the kernel counts it.
+/// Returns the total time for which the calling thread has waited for a CPU, if the kernel counts
+/// it.
 fn time_waited() -> Option<Span> {
     thread_local! {
         static STATISTICS: Option<File> =

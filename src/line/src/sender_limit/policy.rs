@@ -68,8 +68,8 @@ impl LimitPolicy {
         self.late += u64::from(lateness > LATE);
     }
 
-    /// Judges the current slot if it is over, and then returns `true`. `waited` reads the total time
-    /// for which the thread has waited for other lines.
+    /// Judges the current slot if it is over, and then returns `true`. `waited` reads the total
+    /// time for which the thread has waited for other lines.
     pub(super) fn advance(
         &mut self,
         now: MonotonicTime,

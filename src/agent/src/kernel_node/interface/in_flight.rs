@@ -79,8 +79,8 @@ impl ShapedInterface {
 
     /// Prepares the change from netem to a line with the shorter delays of `row`.
     ///
-    /// The line keeps only its own packets in order. So it first runs with the present delays, until
-    /// none of netem's packets can be overtaken.
+    /// The line keeps only its own packets in order. So it first runs with the present delays,
+    /// until none of netem's packets can be overtaken.
     pub(super) fn hand_over(&mut self, row: &Row, mode: &InstallMode) -> Result<(), NodeError> {
         let Some(last) = self.applied.as_ref().filter(|last| {
             (last.mode.decision.backend, mode.decision.backend)
