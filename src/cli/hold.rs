@@ -17,6 +17,8 @@ use longhaul_testbed::port::{ConnectedTestbed, MonitorEvent, OperationReport};
 /// Interval between checks for signals.
 pub(super) const TICK: Duration = Duration::from_millis(50);
 
+pub(super) const MAX_STAY: Span = Span::from_secs(30 * 86_400);
+
 /// Lifetime of the applied delays.
 #[derive(Debug, Clone, Args)]
 pub(super) struct DetachArgs {
@@ -30,7 +32,7 @@ pub(super) struct DetachArgs {
 
 /// Parses a duration from one second to 30 days.
 pub(super) fn parse_stay(text: &str) -> Result<Duration, String> {
-    time(Span::from_secs(1), Span::from_secs(30 * 86_400))(text).map(Span::as_duration)
+    time(Span::from_secs(1), MAX_STAY)(text).map(Span::as_duration)
 }
 
 impl DetachArgs {

@@ -19,8 +19,8 @@ use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::{Message, labelled};
 use longhaul_core::units::Span;
-use longhaul_netns::wrapper_lab::{CLIENT, is_wrapper};
-use longhaul_network::intended::{Partition, RuleChange, Rules};
+use longhaul_netns::wrapper_lab::{CLIENT, SERVER, is_wrapper};
+use longhaul_network::intended::{Partition, RuleChange, Rules, TrafficSelector};
 use longhaul_shaping::{Protocol, ProtocolPorts};
 use longhaul_testbed::port::{ConnectedTestbed, CutState, PartitionCheck, RuleEditOutcome};
 
@@ -36,6 +36,7 @@ Examples:
   longhaul partition paris,oslo tokyo --one-way    # tokyo still reaches them
   longhaul partition --hosts edge.yaml paris
   longhaul partition paris oslo --only 5432        # one port
+  longhaul partition paris oslo --hang             # accepts, and then hangs
 
 Returns once probes have confirmed the partition and the packets in flight have arrived. The
 partition also applies to containers and pods that start later, and lasts until `longhaul heal` or
@@ -44,7 +45,8 @@ the next `apply`.
 Exit code: 0 the paths are cut, 1 packets can still cross, 2 an input or system error.")]
 pub(super) struct PartitionArgs {
     /// Nodes on one side of the partition: a node, region or service, a pattern with one `*`, or a
-    /// comma-separated list. Inside `longhaul wrap`, the default is the client
+    /// comma-separated list. Inside `longhaul wrap`, the default is the client, but the server for
+    /// --hang with --one-way
     #[arg(add = shell_completion::nodes())]
     a: Option<String>,
     /// Nodes on the other side of the partition [default: all other nodes]
@@ -53,6 +55,9 @@ pub(super) struct PartitionArgs {
     /// Drop only the packets from A to B
     #[arg(long)]
     one_way: bool,
+    /// Let TCP connections open, and hold back only their data; other packets pass
+    #[arg(long)]
+    hang: bool,
     /// Ends only the partition with the same arguments, for a client whose faults overlap.
     #[arg(long, hide = true, conflicts_with = "stay")]
     clear: bool,
@@ -93,6 +98,11 @@ pub(super) struct HealArgs {
     /// States the default.
     #[arg(long = "all", hide = true, conflicts_with = "a")]
     _all: bool,
+    /// End only the faults of these ports, such as 5432,udp:53
+    ///
+    /// Inside `longhaul wrap`, also of hosts, such as api.example.com:443.
+    #[arg(long, value_name = "PORTS", value_delimiter = ',')]
+    only: Vec<TrafficSelector>,
     #[command(flatten)]
     target: TestbedSelectionArgs,
     #[command(flatten)]
@@ -113,12 +123,23 @@ pub(super) fn names(side: &str) -> Vec<String> {
 
 /// Runs `longhaul partition`.
 pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    let ports = args.selectors.ports()?;
+    let mut ports = args.selectors.ports(&args.target)?;
+    if args.hang {
+        ports = ports
+            .hanging()
+            .context("--hang affects only TCP; for other packets, remove it")?;
+    }
     let mut testbed = args.target.connect_to_change()?;
+    // Holding back the requests alone would have the same effect as holding back all data.
+    let default = if args.hang && args.one_way {
+        SERVER
+    } else {
+        CLIENT
+    };
     let side = args
         .a
         .as_deref()
-        .or(is_wrapper(testbed.nodes()).then_some(CLIENT));
+        .or(is_wrapper(testbed.nodes()).then_some(default));
     let side = side.context("name the nodes to cut off, as in `longhaul partition oslo`")?;
     let partition = parse(side, args.b.as_deref(), args.one_way);
     let cut = RuleChange::Partition(partition.clone()).for_ports(&ports);
@@ -137,8 +158,9 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
             &regions,
             Some("partition"),
         )
-        .map_err(|error| with_duration_hint(error, args))?;
-    let check = if ports.selects(ProtocolPorts::Protocol(Protocol::Icmp)) {
+        .map_err(|error| with_option_hint(error, args))?;
+    let cuts_probes = ports.selects(ProtocolPorts::Protocol(Protocol::Icmp));
+    let check = if cuts_probes {
         testbed.prove_partition(&outcome)?
     } else {
         testbed.await_partition(&outcome)?
@@ -159,7 +181,7 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
         (cut, true) => format!("probes show that {cut} paths are cut"),
         _ => "applied, but packets can still cross it".to_owned(),
     };
-    let mut messages: Vec<_> = labelled(exceptions(&check)).collect();
+    let mut messages: Vec<_> = labelled(exceptions(&check).filter(|_| cuts_probes)).collect();
     messages.extend(labelled(
         check.leaks.iter().map(|leak| format!("FAIL: {leak}")),
     ));
@@ -173,17 +195,17 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
     Ok(code)
 }
 
-/// Adds advice if a side looks like a duration.
-fn with_duration_hint(error: anyhow::Error, args: &PartitionArgs) -> anyhow::Error {
-    match args
-        .a
-        .iter()
-        .chain(&args.b)
-        .find(|side| side.parse::<Span>().is_ok())
-    {
-        Some(time) => anyhow::anyhow!("{error:#}; for a duration, use --for {time}"),
-        None => error,
+/// Adds advice if a side looks like a port or a duration.
+fn with_option_hint(error: anyhow::Error, args: &PartitionArgs) -> anyhow::Error {
+    for side in args.a.iter().chain(&args.b) {
+        if side.parse::<u16>().is_ok() {
+            return anyhow::anyhow!("{error:#}; for a port, use --only {side}");
+        }
+        if side.parse::<Span>().is_ok() {
+            return anyhow::anyhow!("{error:#}; for a duration, use --for {side}");
+        }
     }
+    error
 }
 
 /// Describes the paths that are not proven to be cut, with one line for each reason.
@@ -215,8 +237,13 @@ pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<E
         .a
         .as_deref()
         .map(|a| parse(a, args.b.as_deref(), args.one_way));
+    let selectors = SelectorOptions {
+        only: args.only.clone(),
+        except: Vec::new(),
+    };
+    let change = RuleChange::Heal(partition).for_ports(&selectors.ports(&args.target)?);
     let mut testbed = args.target.connect_to_heal()?;
-    let outcome = testbed.change(&RuleChange::Heal(partition), &testbed.regions())?;
+    let outcome = testbed.change(&change, &testbed.regions())?;
     print_healed(&testbed, outcome, args.target.is_list()?, &args.json, out)
 }
 

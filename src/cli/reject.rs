@@ -87,7 +87,7 @@ impl RejectArgs {
     }
 
     fn ports(&self, port: Option<u16>) -> anyhow::Result<PortFilter> {
-        let mut ports = self.selectors.ports()?;
+        let mut ports = self.selectors.ports(&self.target)?;
         if let Some(range) = port.and_then(|port| PortRange::new(port, port)) {
             ensure!(
                 ports.is_empty(),

@@ -1,10 +1,11 @@
-//! The options `--only` and `--except` of `wrap`, `set`, `partition` and `reject`.
+//! The options `--only` and `--except` of `wrap`, `set`, `partition`, `reject` and `heal`.
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use clap::Args;
 
+use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_console::output;
-use longhaul_jobs::wrap::{PublishedPort, SavedSelection};
+use longhaul_jobs::wrap::{PublishedPort, SavedSelection, named_services};
 use longhaul_network::intended::{PortFilter, TrafficSelector};
 use longhaul_shaping::{PortRange, ProtocolPorts, TransportProtocol};
 use longhaul_testbed::port::ConnectedTestbed;
@@ -12,6 +13,8 @@ use longhaul_testbed::port::ConnectedTestbed;
 #[derive(Debug, Args)]
 pub(super) struct SelectorOptions {
     /// Affect only these ports, such as 5432,80-89,udp:53
+    ///
+    /// Inside `longhaul wrap`, also hosts, such as api.example.com:443.
     #[arg(long, value_name = "PORTS", value_delimiter = ',')]
     pub(super) only: Vec<TrafficSelector>,
     /// Leave these ports as they are
@@ -20,18 +23,27 @@ pub(super) struct SelectorOptions {
 }
 
 impl SelectorOptions {
-    /// Returns the selection for a change between nodes.
-    pub(super) fn ports(&self) -> anyhow::Result<PortFilter> {
+    /// Returns the selection for a change between the nodes of `target`.
+    pub(super) fn ports(&self, target: &TestbedSelectionArgs) -> anyhow::Result<PortFilter> {
+        let mut selectors = self.only.iter().chain(&self.except);
+        if let Some(selector) = selectors.find(|selector| selector.host.is_some()) {
+            let refusal = format!(
+                "`{selector}` names a host, which can be selected only inside `longhaul wrap`; name \
+                 the node as an argument, and give the port alone, as in `--only 5432`"
+            );
+            let testbed = target.connect_to_change().context(refusal.clone())?;
+            ensure!(SavedSelection::load(&testbed)?.is_some(), refusal);
+        }
+
+        let only = resolve(&self.only)?;
         let ports = PortFilter {
-            only: services(&self.only)?,
-            except: services(&self.except)?,
+            only: without_repetitions(&only),
+            except: without_repetitions(&resolve(&self.except)?),
+            hang: false,
         };
-        for selector in &self.only {
+        for (selector, services) in self.only.iter().zip(only) {
             ensure!(
-                selector
-                    .services
-                    .iter()
-                    .any(|service| ports.selects(*service)),
+                services.iter().any(|service| ports.selects(*service)),
                 "--except leaves nothing of --only {selector}; remove one of them"
             );
         }
@@ -45,17 +57,15 @@ impl SelectorOptions {
             return Ok(());
         };
         let options = &selection.options;
-        for selector in &self.only {
+        let only = resolve(&self.only)?;
+        for (selector, services) in self.only.iter().zip(&only) {
             ensure!(
-                !selector
-                    .services
-                    .iter()
-                    .all(|service| selection.bypasses(*service)),
+                !services.iter().all(|service| selection.bypasses(*service)),
                 "--only {selector} would have no effect, as it bypasses the network of `wrap \
                  {options}`; start `wrap` with options that select it"
             );
         }
-        let mut services = self.only.iter().flat_map(|selector| &selector.services);
+        let mut services = only.iter().flatten();
         if self.only.is_empty() || !services.all(|service| selection.includes(*service)) {
             output::eprint([format!(
                 "note: this affects only the servers that `wrap {options}` selects"
@@ -85,25 +95,23 @@ fn has_port(selectors: &[TrafficSelector], port: u16) -> bool {
     })
 }
 
-fn services(selectors: &[TrafficSelector]) -> anyhow::Result<Vec<ProtocolPorts>> {
-    let mut all: Vec<ProtocolPorts> = Vec::new();
-    for selector in selectors {
-        ensure!(
-            selector.host.is_none(),
-            "`{selector}` names a host, which only the options of `longhaul wrap` can select; \
-             give the port alone, as in `--only 5432`"
-        );
-        all.extend(&selector.services);
-    }
+fn resolve(selectors: &[TrafficSelector]) -> anyhow::Result<Vec<Vec<ProtocolPorts>>> {
+    Ok(selectors
+        .iter()
+        .map(named_services)
+        .collect::<Result<_, _>>()?)
+}
+
+fn without_repetitions(services: &[Vec<ProtocolPorts>]) -> Vec<ProtocolPorts> {
+    let mut all = services.concat();
     all.sort_unstable();
     all.dedup();
     // A relative change would count twice for a port that a range includes.
-    Ok(all
-        .iter()
+    all.iter()
         .copied()
         .filter(|service| {
             !all.iter()
                 .any(|wider| wider != service && wider.covers(service))
         })
-        .collect())
+        .collect()
 }

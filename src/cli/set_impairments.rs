@@ -132,7 +132,7 @@ impl SetArgs {
     }
 
     fn changes(&self) -> anyhow::Result<Vec<RuleChange>> {
-        let ports = self.selectors.ports()?;
+        let ports = self.selectors.ports(&self.target)?;
         ensure!(
             ports.is_empty() || !self.clear,
             "--clear restores all ports of a path; remove --only and --except"

@@ -4,10 +4,12 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 
-use super::hold::parse_stay;
+use super::hold::MAX_STAY;
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::message::Message;
+use longhaul_core::program::time;
+use longhaul_core::units::Span;
 use longhaul_network::intended::{Regions, RuleChange, Rules};
 use longhaul_testbed::port::{ChangeEnd, ChangeRequest, ConnectedTestbed, RuleEditOutcome};
 
@@ -17,8 +19,13 @@ const OVERDUE: Duration = Duration::from_secs(10);
 #[derive(Debug, Args)]
 pub(super) struct ChangeDurationArgs {
     /// Return at once, and undo it after this time, as in 10s
-    #[arg(id = "stay", long = "for", value_name = "DURATION", value_parser = parse_stay)]
+    #[arg(id = "stay", long = "for", value_name = "DURATION", value_parser = parse_duration)]
     stay: Option<Duration>,
+}
+
+/// Parses the duration of a change. A shorter one could end before all nodes have it.
+fn parse_duration(text: &str) -> Result<Duration, String> {
+    time(Span::from_millis(100), MAX_STAY)(text).map(Span::as_duration)
 }
 
 impl ChangeDurationArgs {

@@ -60,7 +60,7 @@ Exit code: the command's own; 127 if it is not found; 2 an input or system error
 #[command(mut_arg("until", |arg| arg.requires("trace")))]
 #[command(mut_arg("up", |arg| arg.help("Bandwidth for all that clients send, such as 1mbit")))]
 #[command(mut_arg("down", |arg| arg.help("Bandwidth for all that clients receive")))]
-#[command(mut_arg("only", |arg| arg.value_name("SERVERS").help("Impair only these: PORT, HOST or HOST:PORT, separated by commas")))]
+#[command(mut_arg("only", |arg| arg.value_name("SERVERS").help("Impair only these: PORT, HOST or HOST:PORT, separated by commas").long_help(None)))]
 #[command(mut_arg("except", |arg| arg.value_name("SERVERS").help("Leave these unimpaired, in the same form")))]
 pub(super) struct WrapArgs {
     #[command(flatten)]

@@ -108,6 +108,7 @@ pub(super) fn start_remedy(program: &OsStr, error: &std::io::Error) -> &'static 
 /// Returns the closing lines. A command that `is_interrupted` may not have come to send packets.
 pub(super) fn summary_lines(summary: &WrapSummary, is_interrupted: bool) -> Vec<Message> {
     let mut messages: Vec<_> = summary.warnings.iter().map(Message::warning).collect();
+    messages.extend(summary.notes.iter().map(Message::note));
     messages.extend(summary.lateness.note().map(|note| match note.role {
         // No measurement shows the lateness here, so `--quiet` keeps it.
         Role::Note => Message::warning(note.text.trim_start_matches("note: ")),

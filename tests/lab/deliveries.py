@@ -117,9 +117,7 @@ def use(address, number, size, ending):
             connection.recv(1)
             raise AssertionError("the connection has outlasted `reject`")
         except ConnectionError as error:
-            # The socket of another host is out of reach, so the client's own one is aborted.
-            aborted = address[0] == FAR
-            assert type(error) is (ConnectionAbortedError if aborted else ConnectionResetError)
+            assert type(error) is ConnectionResetError, error
         assert is_refused(address)
         longhaul("heal")
     connection.close()

@@ -37,3 +37,4 @@ mod user;
 mod verbose;
 mod verify;
 mod wrap;
+mod wrap_faults;

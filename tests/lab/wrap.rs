@@ -10,13 +10,13 @@ use nix::unistd::Pid;
 
 use super::user::{User, describe};
 
-const PYTHON: &str = "/usr/bin/python3";
+pub(super) const PYTHON: &str = "/usr/bin/python3";
 
 /// Time that the relay and Python may add to the fastest of a few exchanges. It is far below the
 /// delay of a second pass through the impairments.
 const SLACK_MS: f64 = 19.0;
 
-fn on_own_machine(body: impl Fn(&User)) {
+pub(super) fn on_own_machine(body: impl Fn(&User)) {
     let user: &[&str] = if is_root() {
         &[]
     } else {
@@ -44,7 +44,7 @@ fn wrap(user: &User, options: &str, command: &[&str]) -> Command {
 
 /// Runs a command that succeeds, and returns its standard output and standard error.
 #[track_caller]
-fn outputs(mut command: Command) -> (String, String) {
+pub(super) fn outputs(mut command: Command) -> (String, String) {
     let output = command.output().unwrap();
     assert!(
         output.status.success(),

@@ -8,7 +8,7 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use crate::central_line::CentralLineAccess;
 use longhaul_core::topology::NodeIndex;
-use longhaul_shaping::{PacketSelector, Row};
+use longhaul_shaping::{PacketSelector, PortSide, Row};
 use longhaul_tc::line::Neighbour;
 
 /// The IPv4 network of every lab.
@@ -89,6 +89,8 @@ impl LabLink {
         if row.paths.is_empty() {
             return extended;
         }
+        self.orient_hosts(&mut extended);
+
         let selectors = row.paths.iter().flat_map(|path| &path.selectors);
         let taken: BTreeSet<PacketSelector> = selectors
             .chain(&row.exclusions)
@@ -110,6 +112,20 @@ impl LabLink {
             .filter(is_free)
             .collect();
         extended
+    }
+
+    /// Keeps a service on a host from matching the clients of that host. In the lab of `wrap`, the
+    /// first node sends to all servers, and the second for them.
+    fn orient_hosts(&self, row: &mut Row) {
+        let side = if self.hardware == addresses(0).hardware {
+            PortSide::Destination
+        } else {
+            PortSide::Source
+        };
+        let selectors = row.paths.iter_mut().flat_map(|path| &mut path.selectors);
+        for selector in selectors.chain(&mut row.exclusions) {
+            selector.service = selector.service.with_host_as(side);
+        }
     }
 }
 

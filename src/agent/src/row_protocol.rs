@@ -16,8 +16,11 @@ pub(crate) fn row_protocol(row: &Row) -> u32 {
             5
         }
     });
-    let has_one_sided_port = row.paths.iter().flat_map(|path| &path.selectors).chain(&row.exclusions)
-        .any(|selector| matches!(selector.service, ProtocolPorts::Port(_, ports) if ports.side().is_some()));
+    let selectors = row.paths.iter().flat_map(|path| &path.selectors);
+    let mut services = selectors.chain(&row.exclusions).map(|own| own.service);
+    let has_hosts = services.clone().any(|service| service.host().is_some());
+    let has_one_sided_port = services
+        .any(|service| matches!(service, ProtocolPorts::Port(_, ports) if ports.side().is_some()));
     row.paths
         .iter()
         .map(|path| path_protocol(&path.impairment))
@@ -39,6 +42,7 @@ pub(crate) fn row_protocol(row: &Row) -> u32 {
                 .and_then(|rules| rules.needs_protocol_11.then_some(11)),
         )
         .chain(downlink)
+        .chain(has_hosts.then_some(12))
         .chain(has_one_sided_port.then_some(6))
         .chain(row.applied.as_deref().map(row_protocol))
         .fold(1, u32::max)
@@ -50,7 +54,9 @@ fn path_protocol(path: &Impairment) -> u32 {
         .into_iter()
         .chain(path.uplink.map(|link| link.queue));
     let has_long_tail = path.own_table().is_some() && path.jitter.span > path.delay.into();
-    if path.route.is_some() || path.spread.is_some() {
+    if path.drops_data {
+        12
+    } else if path.route.is_some() || path.spread.is_some() {
         9
     } else if path.has_outage() || has_long_tail {
         7

@@ -214,7 +214,7 @@ mod tests {
     fn only(ports: &[&str]) -> RuleChange {
         RuleChange::Heal(None).for_ports(&PortFilter {
             only: ports.iter().map(|port| port.parse().unwrap()).collect(),
-            except: Vec::new(),
+            ..PortFilter::default()
         })
     }
 

@@ -10,7 +10,7 @@ use crate::verification::{self, VerificationSettings};
 use crate::{Builder, Error, Impairment, Node, Verification, reexec};
 use longhaul_core::topology::{self, NodeIndex};
 use longhaul_netns::{Lab as Connection, LabOptions};
-use longhaul_network::intended::{IntendedNetwork, RuleChange};
+use longhaul_network::intended::{IntendedNetwork, Partition, RuleChange};
 use longhaul_testbed::Testbed;
 use longhaul_testbed::network_namespace::NodeNamespaces;
 use longhaul_verify::apply_intended;
@@ -143,6 +143,35 @@ impl Lab {
         let right = self.find_all(right)?;
         let partition = network::partition(&self.nodes, &left, &right)?;
         self.change(&RuleChange::Partition(partition))
+    }
+
+    /// Lets TCP connections between two groups of nodes open, but holds back their data until
+    /// [`heal`](Self::heal). A client then needs a read timeout, not only one for connecting.
+    ///
+    /// Other packets pass. The data arrives with its next retransmission after the end.
+    pub fn hang(
+        &self,
+        left: impl IntoIterator<Item = impl AsRef<str>>,
+        right: impl IntoIterator<Item = impl AsRef<str>>,
+    ) -> Result<(), Error> {
+        let partition =
+            network::partition(&self.nodes, &self.find_all(left)?, &self.find_all(right)?)?;
+        self.change(&network::hang(partition))
+    }
+
+    /// Like [`hang`](Self::hang), but holds back only the data that `from` sends to `to`. If `from`
+    /// is a server, it gets the requests, and its clients get no replies.
+    pub fn hang_one_way(
+        &self,
+        from: impl IntoIterator<Item = impl AsRef<str>>,
+        to: impl IntoIterator<Item = impl AsRef<str>>,
+    ) -> Result<(), Error> {
+        let partition =
+            network::partition(&self.nodes, &self.find_all(from)?, &self.find_all(to)?)?;
+        self.change(&network::hang(Partition {
+            one_way: true,
+            ..partition
+        }))
     }
 
     /// Removes all partitions. Impairments are kept, including those that were set during a

@@ -9,8 +9,9 @@ use longhaul_formats::read_bytes;
 use longhaul_netns::Lab;
 use longhaul_network::intended::{
     Expiry, IntendedNetwork, NameScope, NetworkLoadError, Partition, PathChanges, PathRule,
-    RuleChange, Rules,
+    PortFilter, RuleChange, Rules,
 };
+use longhaul_shaping::{Protocol, ProtocolPorts};
 use longhaul_testbed::transaction::{AgentStore, BaseChange, RuleEdit, commit};
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 
@@ -103,6 +104,15 @@ pub(crate) fn partition(
         a,
         b: Some(b),
         one_way: false,
+    })
+}
+
+/// Returns the change that holds back the data across `partition`.
+pub(crate) fn hang(partition: Partition) -> RuleChange {
+    RuleChange::Partition(partition).for_ports(&PortFilter {
+        only: vec![ProtocolPorts::Protocol(Protocol::Tcp)],
+        except: Vec::new(),
+        hang: true,
     })
 }
 

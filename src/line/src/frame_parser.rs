@@ -20,6 +20,9 @@ const IPV6_HEADER: usize = 40;
 const IPV6_FRAGMENT: u8 = 44;
 const IPV6_FRAGMENT_HEADER: usize = 8;
 const IGMP: u8 = 2;
+const TCP: u8 = 6;
+const FIN: u8 = 0x01;
+const SYN_OR_RST: u8 = 0x06;
 const ICMP6: u8 = 58;
 const WORDS_WITHOUT_OPTIONS: u8 = 5;
 /// IP protocol numbers of TCP, UDP, DCCP, SCTP and UDP-Lite.
@@ -53,6 +56,18 @@ pub(crate) struct Flow {
     /// are not read from later fragments, nor behind IPv4 options or other IPv6 extension headers.
     pub(crate) ports: Option<Ports>,
     pub(crate) fragment: Option<Fragment>,
+    /// `None` for other packets than whole TCP segments.
+    pub(crate) segment: Option<SegmentContent>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SegmentContent {
+    /// Bytes of the stream, or its end.
+    Data,
+    /// A SYN or RST without data.
+    Control,
+    /// An acknowledgement or a keepalive, which the kernel sends by itself.
+    Empty,
 }
 
 /// The position of a packet in a fragmented datagram.
@@ -98,6 +113,7 @@ impl Flow {
             protocol,
             ports,
             fragment: None,
+            segment: None,
         }
     }
 
@@ -186,7 +202,14 @@ pub(crate) fn flow(frame: &[u8], link_layer: LinkLayer) -> Option<Flow> {
         let has_ports = first & 0x0f == WORDS_WITHOUT_OPTIONS && is_first;
         let datagram = u16::from_be_bytes(field(packet, 4)?).into();
         let is_fragment = flags & (MORE_FRAGMENTS | FRAGMENT_OFFSET) != 0;
+        let segment = if packet[9] == TCP && !is_fragment {
+            let length = u16::from_be_bytes(field(packet, 2)?);
+            segment_content(packet, usize::from(first & 0x0f) * 4, length.into())
+        } else {
+            None
+        };
         Some(Flow {
+            segment,
             source: field::<4>(packet, 12)?.into(),
             original_destination: None,
             destination,
@@ -207,8 +230,15 @@ fn ipv6_flow(packet: &[u8]) -> Option<Flow> {
         protocol: packet[6],
         ports: ports(packet, IPV6_HEADER),
         fragment: None,
+        segment: None,
     };
-    if flow.protocol == IPV6_FRAGMENT
+    if flow.protocol == TCP {
+        let length = match u16::from_be_bytes(field(packet, 4)?) {
+            0 => 0,
+            payload => IPV6_HEADER + usize::from(payload),
+        };
+        flow.segment = segment_content(packet, IPV6_HEADER, length);
+    } else if flow.protocol == IPV6_FRAGMENT
         && let Some([protocol, _, high, low, id @ ..]) =
             field::<IPV6_FRAGMENT_HEADER>(packet, IPV6_HEADER)
     {
@@ -221,6 +251,22 @@ fn ipv6_flow(packet: &[u8]) -> Option<Flow> {
         });
     }
     Some(flow)
+}
+
+/// Reads the TCP header at `start`. The packet's `length` excludes the padding of a short frame,
+/// and is 0 if the packet is too long for its field.
+fn segment_content(packet: &[u8], start: usize, length: usize) -> Option<SegmentContent> {
+    let [words, flags] = field(packet, start + 12)?;
+    let length = if length == 0 { packet.len() } else { length };
+    let has_payload = length > start + usize::from(words >> 4) * 4;
+
+    Some(if has_payload || flags & FIN != 0 {
+        SegmentContent::Data
+    } else if flags & SYN_OR_RST != 0 {
+        SegmentContent::Control
+    } else {
+        SegmentContent::Empty
+    })
 }
 
 /// Returns the offset of the IP header, behind at most one VLAN tag, or `None` if there is none.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
-use super::frame_parser::{Flow, Ports};
+use super::frame_parser::Flow;
 use super::shared_links::HopIndex;
 use longhaul_core::units::Delay;
 use longhaul_shaping::{
@@ -75,16 +75,19 @@ struct ServiceRule {
 }
 
 impl ServiceRule {
-    fn matches(&self, protocol: u8, ports: Option<Ports>) -> bool {
-        if self.protocol != protocol {
+    fn matches(&self, flow: &Flow) -> bool {
+        if self.protocol != flow.protocol {
             return false;
         }
         let ProtocolPorts::Port(_, range) = self.service else {
             return true;
         };
-        ports.is_some_and(|ports| match self.side {
-            PortSide::Destination => range.contains(ports.destination),
-            PortSide::Source => range.contains(ports.source),
+        flow.ports.is_some_and(|ports| match self.side {
+            PortSide::Destination => {
+                range.contains(ports.destination)
+                    && range.is_on(flow.original_destination.unwrap_or(flow.destination))
+            }
+            PortSide::Source => range.contains(ports.source) && range.is_on(flow.source),
         })
     }
 }
@@ -121,7 +124,7 @@ impl PrefixRules {
     fn find(&self, flow: &Flow) -> Option<PathIndex> {
         self.services
             .iter()
-            .find(|rule| rule.matches(flow.protocol, flow.ports))
+            .find(|rule| rule.matches(flow))
             .map(|rule| rule.path)
             .or(self.all)
     }
@@ -403,6 +406,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use super::*;
+    use crate::frame_parser::Ports;
     use proptest::prelude::*;
     use std::collections::BTreeSet;
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read, Write};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsRawFd;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
@@ -21,8 +21,8 @@ use longhaul_testbed::evidence::FaultMeter;
 const SOCKET: &str = "counts";
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The direction, protocol number and server port of some packets, and their number.
-type WrittenCount = (bool, u8, u16, u64);
+/// The direction, protocol number and server of some packets, and their number.
+type WrittenCount = (bool, u8, (IpAddr, u16), u64);
 
 /// Returns the address of the socket. The folder's own path may be too long for one.
 fn address(folder: &File) -> String {
@@ -40,7 +40,10 @@ pub fn serve(
         for mut client in listener.incoming().flatten() {
             let counts: Vec<WrittenCount> = totals()
                 .into_iter()
-                .map(|(class, total)| (class.is_upstream, class.protocol, class.port, total))
+                .map(|(class, total)| {
+                    let server = (class.host, class.port);
+                    (class.is_upstream, class.protocol, server, total)
+                })
                 .collect();
             client
                 .write_all(serde_json::json!(counts).to_string().as_bytes())
@@ -72,14 +75,16 @@ impl LoopbackCounter {
             Vec::new()
         });
 
-        for (is_upstream, protocol, port, total) in counts {
-            let (path, [source_port, destination_port]) = if is_upstream {
-                ((0, 1), [0, port])
+        let client = (Ipv4Addr::UNSPECIFIED.into(), 0);
+        for (is_upstream, protocol, server, total) in counts {
+            let (path, [(source, source_port), (destination, destination_port)]) = if is_upstream {
+                ((0, 1), [client, server])
             } else {
-                ((1, 0), [port, 0])
+                ((1, 0), [server, client])
             };
             let class = PacketClass {
-                destination: Ipv4Addr::LOCALHOST.into(),
+                source,
+                destination,
                 protocol,
                 source_port,
                 destination_port,

@@ -15,7 +15,6 @@ use super::{
     Backend, CapabilityStatus, CaptureKind, CorrelatedProbability, DeviceKind, FilterPattern,
     FilterTarget, HtbClassParams, Impairment, IncomingPath, KernelCapabilities, KernelObjectConfig,
     KernelObjectKey, KernelState, PacketSelector, PortRange, PortSide, ProtocolPorts, Row,
-    TransportProtocol,
 };
 pub use error::ShapingError;
 
@@ -170,13 +169,13 @@ fn outcomes(row: &Row) -> Result<SelectorImpairments, ShapingError> {
 /// Rejects overlapping port ranges of equal width that would treat packets differently.
 fn check_overlaps(impairments: &SelectorImpairments) -> Result<(), ShapingError> {
     // The last range seen for each width; selectors are sorted by port.
-    let mut lower: BTreeMap<(IpNet, TransportProtocol, u16), (PortRange, PacketSelector)> =
-        BTreeMap::new();
+    let mut lower: BTreeMap<_, (PortRange, PacketSelector)> = BTreeMap::new();
     for selector in impairments.keys() {
         let ProtocolPorts::Port(transport, ports) = selector.service else {
             continue;
         };
-        let group = (selector.prefix, transport, ports.width());
+        let host = selector.service.host();
+        let group = (selector.prefix, host, transport, ports.width());
         // A port that matches on one side only is compared only with the same port that matches on
         // both sides.
         let low = match ports.side() {
@@ -260,6 +259,10 @@ fn check_supported(
         (
             "`perPacket`",
             find_selector(impairments, |path| path.per_packet),
+        ),
+        (
+            "a partition with --hang",
+            find_selector(impairments, |path| path.drops_data),
         ),
     ] {
         if let Some(selector) = selector {
@@ -384,10 +387,12 @@ fn line_behind_netem(
     Ok(state)
 }
 
-/// Returns for each selector whether its packets are impaired.
+/// Returns for each selector whether its packets are impaired. Services on a host are left to the
+/// line, which gets all packets to other addresses than the nodes'.
 fn captured(impairments: &SelectorImpairments) -> BTreeMap<PacketSelector, bool> {
     impairments
         .iter()
+        .filter(|(selector, _)| selector.service.host().is_none())
         .map(|(selector, outcome)| (*selector, outcome.is_some()))
         .collect()
 }

@@ -38,6 +38,7 @@ const ORDERING_RATE: Rate = Rate::from_gigabits(1_000_000);
     into = "serialized::SerializedImpairment"
 )]
 #[non_exhaustive]
+#[allow(clippy::struct_excessive_bools)] // The settings are independent.
 pub struct Impairment {
     /// The mean one-way delay, including that of the route's links.
     pub delay: Delay,
@@ -45,6 +46,9 @@ pub struct Impairment {
     /// An offset to the delay for each flow that has ports.
     pub spread: Option<FlowDelaySpread>,
     pub loss: LossModel,
+    /// True if all TCP segments with data or a FIN are lost, so that connections open and hang.
+    #[doc(hidden)]
+    pub drops_data: bool,
     /// Fraction of packets that are duplicated. Each copy is lost, corrupted and delayed
     /// independently.
     pub duplicate: CorrelatedProbability,

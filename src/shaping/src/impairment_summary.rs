@@ -8,10 +8,11 @@ type NamedImpairmentPredicate = (&'static str, fn(&Impairment) -> bool);
 /// Counts the paths with each effect other than delay: `jitter on 6 paths, loss on 2`. Returns
 /// `None` if there are none.
 pub fn beyond_delay(impairments: impl IntoIterator<Item = Impairment>) -> Option<String> {
-    let predicates: [NamedImpairmentPredicate; 11] = [
+    let predicates: [NamedImpairmentPredicate; 12] = [
         ("jitter", |path| path.jitter != Jitter::default()),
         ("spread", |path| path.spread.is_some()),
         ("loss", |path| path.loss != LossModel::None),
+        ("hanging data", |path| path.drops_data),
         ("duplicates", |path| {
             path.duplicate != CorrelatedProbability::default()
         }),
@@ -25,7 +26,7 @@ pub fn beyond_delay(impairments: impl IntoIterator<Item = Impairment>) -> Option
         ("a queue", |path| path.queue.is_some()),
         ("an uplink", |path| path.uplink.is_some()),
     ];
-    let mut counts = [0; 11];
+    let mut counts = [0; 12];
     for impairment in impairments {
         for (count, (_, is_set)) in counts.iter_mut().zip(&predicates) {
             *count += usize::from(is_set(&impairment));

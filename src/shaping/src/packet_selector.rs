@@ -1,5 +1,7 @@
 //! [`PacketSelector`]: matches packets by destination prefix, protocol and ports.
 
+mod hosts;
+
 use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
@@ -55,6 +57,8 @@ pub struct PortRange {
     last: u16,
     /// Restricts a single port to the source or the destination of a packet.
     side: Option<PortSide>,
+    /// Restricts the ports to those of some addresses, behind the node that a selector names.
+    host: Option<IpNet>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -151,6 +155,7 @@ impl PortRange {
                 first,
                 last,
                 side: None,
+                host: None,
             })
         }
     }
@@ -250,6 +255,7 @@ impl ProtocolPorts {
                     && all.first() <= some.first()
                     && some.last() <= all.last()
                     && all.side.is_none_or(|_| all.side == some.side)
+                    && all.has_host_of(*some)
             }
             (Self::Protocol(_) | Self::Port(..), _) => false,
         }
@@ -261,6 +267,9 @@ impl FromStr for ProtocolPorts {
 
     fn from_str(text: &str) -> Result<Self, SelectorError> {
         let unknown = || SelectorError::Service(text.to_owned());
+        if let Some((service, host)) = text.rsplit_once('@') {
+            return hosts::parse(service, host).ok_or_else(unknown);
+        }
         let Some((name, ports)) = text.split_once(':') else {
             return match text {
                 "all" => Ok(Self::All),
@@ -327,7 +336,10 @@ impl fmt::Display for ProtocolPorts {
         match self {
             Self::All => f.write_str("all"),
             Self::Protocol(protocol) => write!(f, "{protocol}"),
-            Self::Port(transport, ports) => write!(f, "{transport}:{ports}"),
+            Self::Port(transport, ports) => match ports.host {
+                Some(host) => hosts::format(*transport, *ports, host, f),
+                None => write!(f, "{transport}:{ports}"),
+            },
         }
     }
 }

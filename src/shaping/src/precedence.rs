@@ -5,6 +5,8 @@ use super::{PortSide, ProtocolPorts, RulePriority};
 /// The rank of a service among those that match a packet. The least one applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Precedence {
+    /// The number of address bits that the service's host leaves open.
+    host_bits: u8,
     pub(crate) specificity: Specificity,
     first_port: u16,
     is_two_sided: bool,
@@ -20,7 +22,7 @@ impl ProtocolPorts {
     ///
     /// The order is single port, port range, protocol, all traffic. Within the first two, the
     /// destination port comes before the source port, and then the narrower range first. Ties go to
-    /// the lower range, or to the one-sided port.
+    /// the lower range, or to the one-sided port. Services on fewer hosts come before all that.
     #[doc(hidden)]
     pub fn precedence(self, side: PortSide) -> Option<Precedence> {
         let ports = match self {
@@ -35,6 +37,8 @@ impl ProtocolPorts {
             (false, PortSide::Source) => RulePriority::Sources,
         };
         ports.matches_on(side).then_some(Precedence {
+            host_bits: (self.host())
+                .map_or(u8::MAX, |host| host.max_prefix_len() - host.prefix_len()),
             specificity: (class, ports.width()),
             first_port: ports.first(),
             is_two_sided: ports.side().is_none(),
@@ -45,6 +49,7 @@ impl ProtocolPorts {
 impl Precedence {
     const fn without_ports(class: RulePriority) -> Self {
         Self {
+            host_bits: u8::MAX,
             specificity: (class, 0),
             first_port: 0,
             is_two_sided: true,

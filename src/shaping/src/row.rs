@@ -318,6 +318,28 @@ impl PathImpairments {
         self.ports.sort_unstable_by_key(|(service, _)| *service);
     }
 
+    /// Like [`set_apart`](Self::set_apart), for several services. What a service on a host has in
+    /// common with another one gets an entry too, so that the rules for both can apply to it.
+    #[doc(hidden)]
+    pub fn set_all_apart(&mut self, new: &[ProtocolPorts]) {
+        let known = self.ports.iter().map(|(service, _)| service);
+        let others: Vec<ProtocolPorts> = known.chain(new).copied().collect();
+        let mut on_hosts = others.clone();
+        on_hosts.retain(|service| service.host().is_some());
+        for other in others {
+            for index in 0..on_hosts.len() {
+                let common = on_hosts[index].intersection(other);
+                on_hosts.extend(common.filter(|common| !on_hosts.contains(common)));
+            }
+        }
+
+        // A new entry must not inherit from another new one.
+        on_hosts.sort_by_key(|service| service.precedence(PortSide::Destination));
+        for service in on_hosts.iter().chain(new) {
+            self.set_apart(*service);
+        }
+    }
+
     pub fn pings(&self) -> Impairment {
         let ping = ProtocolPorts::Protocol(Protocol::Icmp);
         if self.except.contains(&ping) {

@@ -42,7 +42,7 @@ impl HeldPacket {
         if protocol == UDP && !is_fragment {
             let datagram = bytes.get_mut(start..)?;
             datagram.get_mut(6..8)?.fill(0);
-            let sum = udp_checksum(&[addresses, &[0, UDP], &datagram[4..6], datagram].concat());
+            let sum = checksum(&[addresses, &[0, UDP], &datagram[4..6], datagram].concat());
             datagram[6..8].copy_from_slice(&sum.to_be_bytes());
         }
         let (source, destination) = addresses.split_at(addresses.len() / 2);
@@ -65,23 +65,28 @@ impl HeldPacket {
         if self.protocol == TCP {
             return Ok(());
         }
-        let family = match self.destination {
-            IpAddr::V4(_) => AddressFamily::Inet,
-            IpAddr::V6(_) => AddressFamily::Inet6,
-        };
-        let raw = socket(
-            family,
-            SockType::Raw,
-            SockFlag::SOCK_CLOEXEC,
-            SockProtocol::Raw,
-        )?;
-        let to = SockaddrStorage::from(SocketAddr::new(self.destination, 0));
-        sendto(raw.as_raw_fd(), &self.bytes, &to, MsgFlags::MSG_DONTWAIT).map(drop)
+        send_raw(&self.bytes, self.destination)
     }
 }
 
-/// Returns the checksum of RFC 768, which is never 0.
-fn udp_checksum(bytes: &[u8]) -> u16 {
+/// Sends a complete IP packet from the calling thread's network namespace.
+pub(crate) fn send_raw(packet: &[u8], destination: IpAddr) -> nix::Result<()> {
+    let family = match destination {
+        IpAddr::V4(_) => AddressFamily::Inet,
+        IpAddr::V6(_) => AddressFamily::Inet6,
+    };
+    let raw = socket(
+        family,
+        SockType::Raw,
+        SockFlag::SOCK_CLOEXEC,
+        SockProtocol::Raw,
+    )?;
+    let to = SockaddrStorage::from(SocketAddr::new(destination, 0));
+    sendto(raw.as_raw_fd(), packet, &to, MsgFlags::MSG_DONTWAIT).map(drop)
+}
+
+/// Returns the Internet checksum. It is never 0, which UDP reserves.
+pub(crate) fn checksum(bytes: &[u8]) -> u16 {
     let words = bytes
         .chunks(2)
         .map(|pair| u16::from_be_bytes([pair[0], pair.get(1).copied().unwrap_or(0)]));

@@ -1,8 +1,11 @@
 //! Finds servers, and lists and resets TCP connections, through the kernel's `sock_diag` interface.
 
+mod forged_resets;
+
 use std::collections::BTreeSet;
-use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::ops::RangeInclusive;
+use std::{fs, io};
 
 use nix::sys::socket::SockProtocol;
 
@@ -36,6 +39,8 @@ pub struct TcpSocket {
     pub unread: u32,
     /// Bytes of data that were written to a connection and have not been acknowledged.
     pub unacknowledged: u32,
+    /// True if the server has not answered yet.
+    pub is_opening: bool,
     /// True if the program has closed the connection, or at least its own direction.
     pub is_closing: bool,
     /// The number of timeouts since the last acknowledgement.
@@ -157,6 +162,18 @@ impl TcpSockets {
     }
 }
 
+/// Returns the ports that the kernel gives to sockets which ask for none, in the calling thread's
+/// network namespace.
+pub fn ephemeral_ports() -> io::Result<RangeInclusive<u16>> {
+    let range = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range")?;
+    let mut ports = range.split_whitespace().flat_map(str::parse);
+    let (first, last) = ports
+        .next()
+        .zip(ports.next())
+        .ok_or(io::ErrorKind::InvalidData)?;
+    Ok(first..=last)
+}
+
 /// Encodes a `struct inet_diag_req_v2`.
 fn query(family: u8, states: u32, id: &SocketId) -> Vec<u8> {
     [&[family, TCP, 0, 0][..], &states.to_ne_bytes(), id].concat()
@@ -166,6 +183,7 @@ fn query(family: u8, states: u32, id: &SocketId) -> Vec<u8> {
 /// kernels cannot abort.
 fn parse(body: &[u8]) -> Option<TcpSocket> {
     const TIME_WAIT_TIMER: u8 = 3;
+    const SYN_SENT: u8 = 2;
     /// `SYN_SENT`, `FIN_WAIT1`, `LAST_ACK` and `CLOSING`, in which a flag counts as a byte.
     const FLAG_PENDING: [u8; 4] = [2, 4, 9, 11];
     /// `FIN_WAIT1`, `FIN_WAIT2`, `LAST_ACK` and `CLOSING`.
@@ -188,6 +206,7 @@ fn parse(body: &[u8]) -> Option<TcpSocket> {
         unread: u32::from_ne_bytes(field(body, 56)?),
         unacknowledged: u32::from_ne_bytes(field(body, 60)?)
             .saturating_sub(u32::from(FLAG_PENDING.contains(&state))),
+        is_opening: state == SYN_SENT,
         is_closing: CLOSING.contains(&state),
         retransmissions,
         family,

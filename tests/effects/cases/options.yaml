@@ -407,6 +407,7 @@ subjects:
       containers: {<<: *containers, settings: "A=web --containers=web,db"}
       cluster: {<<: *cluster, settings: A=a --kube}
   - name: heal
+    samples: [--only=80]
     elsewhere: *lab-name
     forms:
       lab:
@@ -415,6 +416,12 @@ subjects:
         settings: A=a B=b
         samples: [A=c, B=c]
         run: for sides in 'a b' 'c b' 'a c' 'a b --one-way'; do longhaul partition $sides > /dev/null; done; @ && longhaul status --json
+        keep: *network
+      lab with ports:
+        namespaces: true
+        setup: *abc-lab
+        only: --only
+        run: for port in 80 81; do longhaul partition a b --only $port > /dev/null; done; @ && longhaul status --json
         keep: *network
       hosts: *hosts
       containers: *containers

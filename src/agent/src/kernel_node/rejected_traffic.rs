@@ -26,6 +26,12 @@ pub(super) struct LocalEnds {
     pub(super) ephemeral: RangeInclusive<u16>,
 }
 
+impl LocalEnds {
+    pub(super) fn is_within_node(&self, peer: SocketAddr) -> bool {
+        peer.ip().is_loopback() || self.addresses.contains(&peer.ip())
+    }
+}
+
 #[derive(Clone, Copy)]
 pub(super) struct RejectedTraffic<'a> {
     pub(super) rejection: &'a NodeRejection,
@@ -82,7 +88,7 @@ impl RejectedTraffic<'_> {
 
     /// Returns `true` if the rejection covers the connection of the socket at `local`.
     pub(super) fn selects(self, local: SocketAddr, peer: SocketAddr, ends: &LocalEnds) -> bool {
-        let is_within_node = peer.ip().is_loopback() || ends.addresses.contains(&peer.ip());
+        let is_within_node = ends.is_within_node(peer);
         if self.rejection.is_wrapped {
             // The socket of another host's server is out of reach.
             if !is_within_node {
@@ -134,10 +140,9 @@ fn tcp_ports(service: ProtocolPorts) -> Option<PortRange> {
     if let ProtocolPorts::Port(TransportProtocol::Tcp, ports) = service {
         return Some(ports);
     }
-    let all = PortRange::new(1, u16::MAX)?;
     service
-        .covers(&ProtocolPorts::Port(TransportProtocol::Tcp, all))
-        .then_some(all)
+        .covers(&ProtocolPorts::Port(TransportProtocol::Tcp, PortRange::ALL))
+        .then_some(PortRange::ALL)
 }
 
 fn openings() -> Rule {

@@ -5,16 +5,16 @@
 //! the agent exits.
 
 use std::collections::VecDeque;
-use std::{fs, io};
+use std::io;
 
 use super::error::NodeError;
 use super::rejected_traffic::{LocalEnds, NodeSurroundings, RejectedTraffic};
 use crate::protocol::RejectionTally;
+use longhaul_core::log::OrLog;
 use longhaul_network::intended::NodeRejection;
-use longhaul_shaping::TransportProtocol;
 use longhaul_tc::namespaces::own_addresses;
 use longhaul_tc::nftables::{Hook, Rule, Table, TableEdit, TableFamily, TableLifetime};
-use longhaul_tc::tcp_sockets::{TcpSocket, TcpSockets};
+use longhaul_tc::tcp_sockets::{TcpSocket, TcpSockets, ephemeral_ports};
 
 const INPUT: &str = "input";
 const FORWARD: &str = "forward";
@@ -207,13 +207,47 @@ impl EnforcedRejection {
             if !self.has_counter {
                 self.commit(&refusing_rules(traffic, false))?;
             }
-            sockets
-                .reset(|socket| traffic.selects(socket.local, socket.peer, &ends))
-                .map_err(NodeError::Reset)?
+            self.reset(&sockets, traffic, &ends)?
         };
         self.last_open += count as u64;
         self.open += count as u64;
         Ok(())
+    }
+
+    /// Resets the open connections, and returns their number.
+    fn reset(
+        &self,
+        sockets: &TcpSockets,
+        traffic: RejectedTraffic<'_>,
+        ends: &LocalEnds,
+    ) -> Result<usize, NodeError> {
+        let is_selected = |socket: &TcpSocket| traffic.selects(socket.local, socket.peer, ends);
+        // These sockets are clients, whose servers are out of reach.
+        let is_client =
+            |socket: &TcpSocket| self.rejection.is_wrapped && !ends.is_within_node(socket.peer);
+        let clients = |is_opening: bool| {
+            let mut found = sockets.connections().map_err(NodeError::Reset)?;
+            found.retain(|own| is_client(own) && is_selected(own) && own.is_opening == is_opening);
+            Ok::<_, NodeError>(found)
+        };
+
+        let mut forged = None;
+        if self.rejection.is_wrapped {
+            // Without the server's answer, a client repeats its first segment, which is refused.
+            let answers = clients(true)?.into_iter().map(|socket| {
+                let answer = Rule::default().connection(socket.peer, socket.local);
+                TableEdit::AddRule(INPUT, answer.accepting().reset())
+            });
+            self.commit(&answers.collect::<Vec<_>>())?;
+            forged = sockets
+                .forge_resets(&clients(false)?)
+                .or_log("cannot reset the connections to other hosts, so they are aborted");
+        }
+
+        let aborted = sockets
+            .reset(|socket| is_selected(socket) && !(is_client(socket) && socket.is_opening))
+            .map_err(NodeError::Reset)?;
+        Ok(forged.unwrap_or_default() + aborted)
     }
 
     fn commit(&self, edits: &[TableEdit]) -> Result<(), NodeError> {
@@ -247,26 +281,14 @@ fn refusing_rules(traffic: RejectedTraffic<'_>, is_counted: bool) -> Vec<TableEd
 
 fn dropping_rules(TcpSocket { local, peer, .. }: &TcpSocket) -> [TableEdit; 2] {
     [(INPUT, peer, local), (OUTPUT, local, peer)].map(|(chain, from, to)| {
-        let rule = Rule::default()
-            .transport(TransportProtocol::Tcp)
-            .source_port(from.port())
-            .destination_port(to.port())
-            .source(from.ip())
-            .destination(to.ip());
-        TableEdit::AddRule(chain, rule.discard())
+        TableEdit::AddRule(chain, Rule::default().connection(*from, *to).discard())
     })
 }
 
 fn local_ends(sockets: &TcpSockets) -> io::Result<LocalEnds> {
-    let range = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range")?;
-    let mut ports = range.split_whitespace().flat_map(str::parse);
-    let (first, last) = ports
-        .next()
-        .zip(ports.next())
-        .ok_or(io::ErrorKind::InvalidData)?;
     Ok(LocalEnds {
         addresses: own_addresses()?,
         listening: sockets.listening_ports()?,
-        ephemeral: first..=last,
+        ephemeral: ephemeral_ports()?,
     })
 }

@@ -7,13 +7,13 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 use super::WrappedNetwork;
-use super::selection::service_of;
+use super::selection::exact_service_of;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::log::OrLog;
 use longhaul_netns::exec::SignalForwarder;
 use longhaul_netns::socket_relay::{SenderPorts, lock};
 use longhaul_network::intended::Rules;
-use longhaul_shaping::{ProtocolPorts, TransportProtocol};
+use longhaul_shaping::{Impairment, PortSide, ProtocolPorts, TransportProtocol};
 use longhaul_tc::line::loopback::ServerAddress;
 use longhaul_tc::tcp_sockets::{TcpSocket, TcpSockets};
 use longhaul_testbed::error::system;
@@ -73,7 +73,7 @@ impl LabSockets {
     }
 
     /// Returns `true` if a relay has received data that it has not read.
-    fn have_unread_data(&self) -> io::Result<bool> {
+    fn have_unread_data(&self, relays_udp: bool) -> io::Result<bool> {
         let mut relays = self.client.connections()?;
         relays.retain(|socket| {
             !is_other_host(socket) && self.published.contains(&socket.peer.port())
@@ -82,7 +82,9 @@ impl LabSockets {
         if let Some(gateway) = &self.gateway {
             relays.extend(gateway.connections()?);
         }
-        Ok(relays.iter().any(|socket| socket.unread > 0) || self.server.has_unread_datagrams()?)
+        // Listing UDP sockets needs a module that a command without UDP can do without.
+        Ok(relays.iter().any(|socket| socket.unread > 0)
+            || relays_udp && self.server.has_unread_datagrams()?)
     }
 
     /// Returns the command's closed sockets whose data has all been acknowledged. One that has
@@ -159,7 +161,7 @@ impl WrappedNetwork {
             self.synchronise_bridge()?;
             let is_in_relay = self
                 .sockets
-                .have_unread_data()
+                .have_unread_data(self.relays_udp())
                 .map_err(system(NO_SOCKETS))?
                 || self.relays.is_writing();
 
@@ -187,14 +189,16 @@ impl WrappedNetwork {
 
     /// Returns `true` if packets may be on the path that no socket would send again.
     fn needs_packets(&self, statuses: &[NodeStatus]) -> bool {
-        let activity = lock(&self.activity);
         let traffic = statuses.iter().filter_map(|status| status.traffic);
-        let has_other_hosts = traffic.map(|own| own.impaired).sum::<u64>() > activity.carried;
-        has_other_hosts
-            || activity
-                .relayed
-                .iter()
-                .any(|(transport, _)| *transport == TransportProtocol::Udp)
+        let impaired: u64 = traffic.map(|own| own.impaired).sum();
+        let has_other_hosts = impaired > lock(&self.activity).carried;
+        has_other_hosts || self.relays_udp()
+    }
+
+    fn relays_udp(&self) -> bool {
+        let activity = lock(&self.activity);
+        let mut ports = activity.relayed.iter();
+        ports.any(|(transport, _)| *transport == TransportProtocol::Udp)
     }
 
     /// Returns `true` if the packets of all `senders` are lost for longer than the wait can last.
@@ -217,9 +221,10 @@ impl WrappedNetwork {
             };
             // Only its timeouts tell a connection that `--drop-open` has cut from a later one.
             let is_dropped = drops_open && socket.retransmissions >= DROPPED_RETRANSMISSIONS;
-            is_final
-                && self.selection.selects(server)
-                && (is_dropped || loses_all(statuses, service_of(server)))
+            let paths = impairments(statuses, exact_service_of(server));
+            let is_cut = paths.iter().any(|path| path.expected_loss() >= 1.0)
+                || paths[usize::from(is_published)].drops_data;
+            is_final && self.selection.selects(server) && (is_dropped || is_cut)
         })
     }
 
@@ -253,23 +258,18 @@ impl WrappedNetwork {
     }
 }
 
-/// Returns `true` if either direction loses all packets of a service.
-fn loses_all(statuses: &[NodeStatus], service: ProtocolPorts) -> bool {
+/// Returns the impairments of a service, from its clients and to them.
+pub(super) fn impairments(statuses: &[NodeStatus], service: ProtocolPorts) -> [Impairment; 2] {
     let nodes = super::nodes();
-    statuses
-        .iter()
-        .zip(nodes.iter().rev())
-        .any(|(status, receiver)| {
-            let is_exempt = status
-                .row
-                .exclusions
-                .iter()
-                .any(|selector| selector.service.covers(&service));
-            let path = status.row.to_node(receiver);
-            let own = path.ports.iter().find(|(wider, _)| wider.covers(&service));
-            let impairment = own.map_or(&path.all, |(_, impairment)| impairment);
-            !is_exempt && impairment.expected_loss() >= 1.0
-        })
+    [0, 1].map(|sender| {
+        let row = &statuses[sender].row;
+        let path = row.to_node(&nodes[1 - sender]);
+        let exempt = (row.exclusions.iter()).map(|own| (own.service, Impairment::default()));
+        (path.ports.into_iter().chain(exempt))
+            .filter(|(wider, _)| wider.covers(&service))
+            .min_by_key(|(wider, _)| wider.precedence(PortSide::Destination))
+            .map_or(path.all, |(_, impairment)| impairment)
+    })
 }
 
 fn describe_loss(reason: GiveUp, senders: &[TcpSocket]) -> String {

@@ -39,12 +39,13 @@ use self::recording::Recording;
 use self::relay::Relays;
 pub use self::relay::{PublishedPort, RelayFailure};
 pub use self::saved_selection::SavedSelection;
-pub use self::selection::ServerSelection;
+pub use self::selection::{ServerSelection, named_services};
 use self::ssh_config::SshConfigCopies;
 pub use self::startup::{Reach, start_lab};
 pub use self::summary::WrapSummary;
 use longhaul_agent::lab_link;
 use longhaul_core::child::Child;
+use longhaul_core::log::OrLog;
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_netns::addressing::hardware_address;
 use longhaul_netns::exec::SignalForwarder;
@@ -57,6 +58,7 @@ use longhaul_netns::{Lab, NODE_INTERFACE, addressing, enter_network, enter_user,
 use longhaul_tc::line::loopback::{BridgeActivity, BridgeEnd, LoopbackBridge, source_address};
 use longhaul_tc::namespaces::enter_user_namespace;
 use longhaul_tc::nftables::{Hook, Rule, TableEdit, TableLifetime};
+use longhaul_tc::tcp_sockets::ephemeral_ports;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::enclosing_job::LAB_VARIABLE;
 use longhaul_testbed::error::system;
@@ -298,6 +300,11 @@ impl WrappedNetwork {
         }
         warnings.extend(ipv6_warning(&self.client, &servers));
         let mut summary = WrapSummary::new(&statuses, &activity, &self.selection, &servers);
+        if self.selection.is_everything()
+            && let Some(ports) = ephemeral_ports().or_log("cannot read the ephemeral ports")
+        {
+            summary.question_ephemeral_ports(&ports);
+        }
         if relays_other_hosts {
             summary.mark_other_hosts(&servers);
         }

@@ -10,7 +10,7 @@ use super::selection::{ServerSelection, networks};
 use longhaul_netns::registry;
 use longhaul_netns::wrapper_lab::is_wrapper;
 use longhaul_network::intended::{PortFilter, ServerFilter};
-use longhaul_shaping::{PacketSelector, PortRange, ProtocolPorts};
+use longhaul_shaping::{PacketSelector, ProtocolPorts};
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::ConnectedTestbed;
 use longhaul_testbed::runtime_folder::in_folder;
@@ -89,27 +89,33 @@ impl SavedSelection {
         Ok(servers)
     }
 
-    /// Returns `true` if all packets of the service take the impaired path, on whichever host.
+    /// Returns `true` if all packets of the service take the impaired path.
     pub fn includes(&self, service: ProtocolPorts) -> bool {
         let ServerFilter { only, except } = &self.servers;
-        only.iter()
-            .any(|own| own.prefix.prefix_len() == 0 && own.service.covers(&service))
-            && except
-                .iter()
-                .all(|own| common_ports(own.service, service).is_none())
+        only.iter().any(|own| covers(*own, service))
+            && !except.iter().any(|own| overlaps(*own, service))
     }
 
     /// Returns `true` if no packet of the service takes the impaired path.
     pub fn bypasses(&self, service: ProtocolPorts) -> bool {
         let ServerFilter { only, except } = &self.servers;
-        let is_selected = only
-            .iter()
-            .any(|own| common_ports(own.service, service).is_some());
-        !is_selected
-            || except
-                .iter()
-                .any(|own| own.prefix.prefix_len() == 0 && own.service.covers(&service))
+        !only.iter().any(|own| overlaps(*own, service))
+            || except.iter().any(|own| covers(*own, service))
     }
+}
+
+fn covers(servers: PacketSelector, service: ProtocolPorts) -> bool {
+    let has_host = service
+        .host()
+        .map_or(servers.prefix.prefix_len() == 0, |host| {
+            servers.prefix.contains(&host)
+        });
+    has_host && servers.service.covers(&service)
+}
+
+fn overlaps(servers: PacketSelector, service: ProtocolPorts) -> bool {
+    (service.host()).is_none_or(|host| common_network(servers.prefix, host).is_some())
+        && servers.service.intersection(service).is_some()
 }
 
 fn intersect_all(these: &[PacketSelector], others: &[PacketSelector]) -> Vec<PacketSelector> {
@@ -122,7 +128,7 @@ fn intersect_all(these: &[PacketSelector], others: &[PacketSelector]) -> Vec<Pac
 fn intersect(one: PacketSelector, other: PacketSelector) -> Option<PacketSelector> {
     Some(PacketSelector {
         prefix: common_network(one.prefix, other.prefix)?,
-        service: common_ports(one.service, other.service)?,
+        service: one.service.intersection(other.service)?,
     })
 }
 
@@ -131,16 +137,4 @@ fn common_network(one: IpNet, other: IpNet) -> Option<IpNet> {
         return Some(other);
     }
     other.contains(&one).then_some(one)
-}
-
-fn common_ports(one: ProtocolPorts, other: ProtocolPorts) -> Option<ProtocolPorts> {
-    match (one, other) {
-        (ProtocolPorts::Port(left, these), ProtocolPorts::Port(right, others)) if left == right => {
-            let first = these.first().max(others.first());
-            let last = these.last().min(others.last());
-            PortRange::new(first, last).map(|ports| ProtocolPorts::Port(left, ports))
-        }
-        _ if one.covers(&other) => Some(other),
-        _ => other.covers(&one).then_some(one),
-    }
 }

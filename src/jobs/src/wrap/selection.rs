@@ -78,6 +78,35 @@ pub(super) fn networks(host: &str) -> Result<Vec<IpNet>, TestbedError> {
     Ok(addresses.into_iter().map(IpNet::from).collect())
 }
 
+/// Returns the services that a value of `--only` or `--except` names, with the addresses of its
+/// host.
+pub fn named_services(selector: &TrafficSelector) -> Result<Vec<ProtocolPorts>, TestbedError> {
+    let Some(host) = &selector.host else {
+        return Ok(selector.services.clone());
+    };
+
+    let mut services = Vec::new();
+    for network in networks(host)? {
+        services.extend(
+            selector
+                .services
+                .iter()
+                .flat_map(|own| own.on_host(network)),
+        );
+    }
+    tracing::debug!("`{selector}` selects {services:?}");
+    Ok(services)
+}
+
+/// Like [`service_of`], but on the server's host.
+pub(super) fn exact_service_of(server: ServerAddress) -> ProtocolPorts {
+    let service = service_of(server);
+    service
+        .on_host(server.host.into())
+        .next()
+        .unwrap_or(service)
+}
+
 /// Returns the port of a server. Packets without one count as ICMP.
 pub(super) fn service_of(server: ServerAddress) -> ProtocolPorts {
     server

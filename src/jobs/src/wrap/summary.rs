@@ -4,17 +4,19 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 
 use nix::sys::stat::{fstat, stat};
 
-use super::selection::{ServerSelection, service_of};
+use super::drain::impairments;
+use super::selection::{ServerSelection, exact_service_of, service_of};
 use longhaul_agent::lab_link;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::sanitize::OneLine;
 use longhaul_network::intended::Rules;
-use longhaul_shaping::{ProtocolPorts, Row, TransportProtocol};
+use longhaul_shaping::{ProtocolPorts, TransportProtocol};
 use longhaul_tc::line::loopback::{BridgeActivity, ServerAddress};
 use longhaul_testbed::evidence::FaultRecord;
 use longhaul_testbed::lateness::LatenessReport;
@@ -40,6 +42,7 @@ pub struct WrapSummary {
     pub lateness: LatenessReport,
     /// Problems that the user must know about.
     pub warnings: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 impl WrapSummary {
@@ -56,20 +59,18 @@ impl WrapSummary {
         *lateness = lateness.in_series(activity.lateness);
         // The backends' counts include the drops of their devices, but do not outlast `clear`.
         lateness.dropped = lateness.dropped.max(client.dropped + router.dropped) + activity.dropped;
+
+        let rules = Rules::newest(statuses.iter().map(|status| &status.row)).unwrap_or_default();
+        let names_services = !rules.named_services().is_empty();
         let mut carried: BTreeMap<ProtocolPorts, u64> = BTreeMap::new();
         for (address, packets) in &activity.packets {
-            if selection.selects(*address) {
+            if selection.selects(*address) && (!names_services || is_impaired(statuses, *address)) {
                 *carried.entry(service_of(*address)).or_default() += packets;
             }
         }
+
         let unused = selection.unused(servers);
         let mut busiest = Vec::from_iter(carried);
-        let rules = Rules::newest(statuses.iter().map(|status| &status.row)).unwrap_or_default();
-        if !rules.named_services().is_empty() {
-            busiest.retain(|(service, _)| {
-                statuses.iter().any(|status| impairs(&status.row, *service))
-            });
-        }
         busiest.sort_by_key(|(_, packets)| Reverse(*packets));
         let has_counts = statuses.iter().all(|status| status.traffic.is_some());
         Self {
@@ -98,10 +99,37 @@ impl WrapSummary {
                 .map(service_of)
                 .collect(),
             lateness: report,
+            notes: Vec::new(),
             warnings: unused
                 .iter()
                 .map(|selector| format!("{selector} met no packet"))
                 .collect(),
+        }
+    }
+
+    /// Points out impaired ports among the `ephemeral` ones, at which no dependency usually
+    /// listens. Call this only if all servers are selected, and before [`Self::mark_other_hosts`].
+    pub(super) fn question_ephemeral_ports(&mut self, ephemeral: &RangeInclusive<u16>) {
+        let ports = self.busiest.iter().map(|(service, _)| *service);
+        let (random, fixed): (Vec<_>, Vec<_>) = ports
+            .filter(|service| matches!(service, ProtocolPorts::Port(..)))
+            .partition(|service| {
+                matches!(service, ProtocolPorts::Port(_, port) if ephemeral.contains(&port.first()))
+            });
+        let (outside, own): (Vec<_>, Vec<_>) = random
+            .into_iter()
+            .partition(|port| self.relayed.contains(port));
+
+        if let ([port, ..], []) = (outside.as_slice(), fixed.as_slice()) {
+            self.warnings.push(format!(
+                "only ephemeral ports such as {port} were impaired; did a build daemon run the \
+                 tests outside `wrap`? Use its option --no-daemon, and name your servers with --only"
+            ));
+        } else if let ([port, ..], [_, ..]) = (own.as_slice(), fixed.as_slice()) {
+            self.notes.push(format!(
+                "the command's connections to itself, such as {port}, were impaired too; to spare \
+                 them, name your servers with --only"
+            ));
         }
     }
 
@@ -122,14 +150,11 @@ fn tcp_services<'a>(servers: impl Iterator<Item = &'a ServerAddress>) -> BTreeSe
         .collect()
 }
 
-fn impairs(row: &Row, service: ProtocolPorts) -> bool {
-    let mut selectors = row.paths.iter().flat_map(|path| &path.selectors);
-    row.downlink.is_some()
-        || selectors.any(|selector| selector.service.covers(&service))
-            && !row
-                .exclusions
-                .iter()
-                .any(|selector| selector.service == service)
+fn is_impaired(statuses: &[NodeStatus], server: ServerAddress) -> bool {
+    statuses.iter().any(|status| status.row.downlink.is_some())
+        || impairments(statuses, exact_service_of(server))
+            .iter()
+            .any(|path| !path.is_nothing())
 }
 
 /// Returns a warning for each fault that has affected nothing.

@@ -127,8 +127,8 @@ impl PodTestbedAdapter {
     ) -> Result<RuleEditOutcome, TestbedError> {
         if change.selects_ports() {
             let message = format!(
-                "{object} cannot have rules for ports; for --only and --except, clear it and use \
-                 `apply` without --for"
+                "{object} cannot have rules for ports; for --only, --except and --hang, clear it \
+                 and use `apply` without --for"
             );
             return Err(TestbedError::new(ErrorKind::Unsupported, message));
         }

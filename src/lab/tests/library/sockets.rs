@@ -32,6 +32,39 @@ fn tcp_is_delayed_in_both_directions() {
 }
 
 #[test]
+fn hanging_connection_opens_and_gets_its_data_after_heal() {
+    skip_without_namespaces!();
+    let lab = two_nodes(ms(5));
+    let listener = lab.node("tokyo").tcp_listener(80).unwrap();
+    for is_one_way in [false, true] {
+        if is_one_way {
+            lab.hang_one_way(["tokyo"], ["paris"]).unwrap();
+        } else {
+            lab.hang(["tokyo"], ["paris"]).unwrap();
+        }
+        let mut client = lab.node("paris").tcp_connect("tokyo", 80).unwrap();
+        let (mut server, _) = listener.accept().unwrap();
+        client.write_all(b"?").unwrap();
+        server.write_all(b"!").unwrap();
+
+        for (stream, arrives) in [(&client, false), (&server, is_one_way)] {
+            let timeout = if arrives { TIMEOUT } else { ms(300) };
+            stream.set_read_timeout(Some(timeout)).unwrap();
+            let outcome = stream.peek(&mut [0]).map_err(|error| error.kind());
+            assert_eq!(outcome, arrives.then_some(1).ok_or(ErrorKind::WouldBlock));
+        }
+
+        lab.heal().unwrap();
+        for (mut stream, expected) in [(&client, b"!"), (&server, b"?")] {
+            let mut received = [0];
+            stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+            stream.read_exact(&mut received).unwrap();
+            assert_eq!(&received, expected);
+        }
+    }
+}
+
+#[test]
 fn ipv6_is_delayed_like_ipv4() {
     skip_without_namespaces!();
     let lab = two_nodes(ms(40));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
 
 use super::flows::{Leg, endpoints};
-use crate::frame_parser::{self, LinkLayer};
+use crate::frame_parser::{self, LinkLayer, SegmentContent};
 use crate::lateness::Lateness;
 use longhaul_shaping::TransportProtocol;
 
@@ -23,10 +23,12 @@ pub struct ServerAddress {
     pub port: Option<(TransportProtocol, u16)>,
 }
 
-/// The packets that take the path in one direction, to or from one port of any server.
+/// The packets that take the path in one direction, to or from one server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CarriedClass {
     pub is_upstream: bool,
+    /// Unspecified for packets without ports, and once there are too many servers.
+    pub host: IpAddr,
     pub protocol: u8,
     /// 0 for packets without ports, which count as ICMP.
     pub port: u16,
@@ -44,6 +46,7 @@ pub struct BridgeActivity {
     pub lateness: Lateness,
     /// Packets to and from each server. Those of other hosts count only if they cross the path.
     pub packets: BTreeMap<ServerAddress, u64>,
+    /// The carried packets that a program has caused, so without acknowledgements and keepalives.
     pub classes: BTreeMap<CarriedClass, u64>,
     /// The ports whose packets went to a relay.
     pub relayed: BTreeSet<(TransportProtocol, u16)>,
@@ -86,15 +89,22 @@ impl BridgeActivity {
     }
 
     /// Counts a frame that takes the path.
-    pub(super) fn carry(&mut self, server: Option<ServerAddress>, leg: Leg) {
+    pub(super) fn carry(&mut self, frame: &[u8], server: Option<ServerAddress>, leg: Leg) {
         self.carried += 1;
         let port = server.and_then(|server| server.port);
         if leg.is_relayed {
             self.relayed.extend(port);
         }
 
+        let flow = frame_parser::flow(frame, LinkLayer::Ethernet);
+        if flow.is_some_and(|flow| flow.segment == Some(SegmentContent::Empty)) {
+            return;
+        }
+
+        let known = server.filter(|server| port.is_some() && self.packets.contains_key(server));
         let class = CarriedClass {
             is_upstream: leg.is_upstream,
+            host: known.map_or(Ipv4Addr::UNSPECIFIED.into(), |server| server.host),
             protocol: port.map_or(ICMP, |(transport, _)| transport.number()),
             port: port.map_or(0, |(_, port)| port),
         };
@@ -114,6 +124,32 @@ mod tests {
         let mut activity = BridgeActivity::default();
         assert!(activity.count(&report, true).is_some());
         assert_eq!(activity.packets.len(), 0);
+    }
+
+    #[test]
+    fn only_segments_that_a_program_causes_are_evidence() {
+        let leg = Leg {
+            is_upstream: true,
+            is_relayed: false,
+        };
+        let (fin, syn, rst, ack) = (0x01, 0x02, 0x04, 0x10);
+        // The frame's last bytes are data or padding, as the IP header's length says.
+        for (flags, length, expected) in [
+            (ack, 40, 0),
+            (ack, 41, 1),
+            (ack | fin, 40, 1),
+            (syn, 40, 1),
+            (rst, 40, 1),
+        ] {
+            let mut segment = frame(6, [9, 80], flags, 0);
+            segment.resize(60, 0);
+            segment[17] = length;
+            let mut activity = BridgeActivity::default();
+            let server = activity.count(&segment, true);
+            activity.carry(&segment, server, leg);
+            let counted: u64 = activity.classes.values().sum();
+            assert_eq!((activity.carried, counted), (1, expected), "{flags:#x}");
+        }
     }
 
     #[test]

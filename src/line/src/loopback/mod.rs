@@ -93,6 +93,23 @@ impl BridgeEnd {
     }
 }
 
+/// Delivers packets on the loopback interface of a node, without the bridge and its path.
+#[derive(Debug)]
+pub struct LoopbackSender(OwnedFd);
+
+impl LoopbackSender {
+    /// Opens the socket in the calling thread's network namespace.
+    pub fn open() -> Result<Self, LineError> {
+        sender("lo", true).map(Self)
+    }
+
+    pub fn send_ipv4(&self, packet: &[u8]) -> nix::Result<()> {
+        let kind = ETHERTYPES[0].to_be_bytes();
+        let parts = [&[0; OFFLOAD_HEADER + 12][..], &kind, packet].map(IoSlice::new);
+        sendmsg::<LinkAddr>(self.0.as_raw_fd(), &parts, &[], MsgFlags::empty(), None).map(drop)
+    }
+}
+
 fn sender(interface: &str, bypasses_filters: bool) -> Result<OwnedFd, LineError> {
     let open = || {
         let index = socket::interface_index(interface).ok_or(Errno::ENODEV)?;
@@ -197,7 +214,7 @@ impl LoopbackBridge {
                     };
                     let server = activity.count(packet.frame(), leg.is_upstream);
                     if server.is_none_or(&is_selected) {
-                        activity.carry(server, leg);
+                        activity.carry(packet.frame(), server, leg);
                         self.depart(&packet, leg)
                     } else {
                         self.deliver(&packet, leg)

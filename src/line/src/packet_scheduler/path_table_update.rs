@@ -69,7 +69,7 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
         }
         self.set_uplink(now);
         self.cut_due = (0..self.paths.len())
-            .filter(|path| self.is_cut(*path))
+            .filter(|path| self.is_partitioned(*path))
             .map(|path| self.ordering_bounds[path].last_due.max(self.removed_due))
             .fold(MonotonicTime::START, MonotonicTime::max);
     }
@@ -80,9 +80,13 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
         (self.heap.peek()?.due <= self.cut_due).then_some(self.cut_due)
     }
 
-    /// Returns `true` if any path loses everything.
+    /// Returns `true` if any path loses all packets, or all data.
     pub(crate) fn has_cut_paths(&self) -> bool {
-        (0..self.paths.len()).any(|path| self.is_cut(path))
+        (0..self.paths.len()).any(|path| self.is_partitioned(path))
+    }
+
+    fn is_partitioned(&self, path: PathIndex) -> bool {
+        self.is_cut(path) || self.paths.impairment(path).drops_data
     }
 
     fn is_cut(&self, path: PathIndex) -> bool {

@@ -5,6 +5,7 @@
 
 use super::path_state::PathStateIndex;
 use super::{ArrivingPacket, PacketScheduler, SchedulablePacket};
+use crate::frame_parser::SegmentContent;
 use crate::impairment_sampler::{ImpairmentSampler, PacketCopy, PacketOutcome, PacketTiming};
 use crate::monotonic_time::MonotonicTime;
 use crate::path_table::PathIndex;
@@ -33,7 +34,13 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
             }
             return;
         };
-        let frames = if self.path_states[lane].impairment.hits_wire_packets() {
+        let impairment = &self.path_states[lane].impairment;
+        if impairment.drops_data && flow.segment == Some(SegmentContent::Data) {
+            self.counts.lost += 1;
+            return;
+        }
+
+        let frames = if impairment.hits_wire_packets() {
             packet.packet.separable_frames(self.framing.link_layer)
         } else {
             1

@@ -20,6 +20,9 @@ impl fmt::Display for Impairment {
             LossModel::Random(probability) => write_share(f, "loss", probability)?,
             chain => write!(f, " loss {chain}")?,
         }
+        if self.drops_data {
+            f.write_str(" hang")?;
+        }
         write_share(f, "duplicate", self.duplicate)?;
         write_share(f, "corrupt", self.corrupt)?;
         if let Some(ReorderSettings { share, gap }) = self.reorder {

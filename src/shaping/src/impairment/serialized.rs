@@ -28,6 +28,8 @@ pub(super) struct SerializedImpairment {
     #[serde(default, skip_serializing_if = "is_default")]
     loss: LossModel,
     #[serde(default, skip_serializing_if = "is_default")]
+    drops_data: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
     duplicate: SerializedDuplicate,
     #[serde(default, skip_serializing_if = "is_default")]
     corrupt: CorrelatedProbability,
@@ -78,6 +80,7 @@ impl From<Impairment> for SerializedImpairment {
             delay: impairment.delay,
             jitter: impairment.jitter,
             loss: impairment.loss,
+            drops_data: impairment.drops_data,
             duplicate: SerializedDuplicate {
                 probability: impairment.duplicate.probability,
                 correlation: impairment.duplicate.correlation,
@@ -109,6 +112,7 @@ impl TryFrom<SerializedImpairment> for Impairment {
             delay: written.delay,
             jitter: written.jitter,
             loss: written.loss,
+            drops_data: written.drops_data,
             duplicate: CorrelatedProbability {
                 probability: written.duplicate.probability,
                 correlation: written.duplicate.correlation,

@@ -41,6 +41,7 @@ const TCP_RESET: u32 = 1;
 
 const MORE_FRAGMENTS: u8 = 0x20;
 
+const FIN: u8 = 0x01;
 const SYN: u8 = 0x02;
 const RST: u8 = 0x04;
 const ACK: u8 = 0x10;
@@ -133,6 +134,38 @@ impl Rule {
     /// Matches the TCP segments that open a connection.
     pub fn opening(self) -> Self {
         self.tcp_flags(SYN | ACK, SYN)
+    }
+
+    /// Matches the TCP segments that accept a connection.
+    pub fn accepting(self) -> Self {
+        self.tcp_flags(SYN | ACK, SYN | ACK)
+    }
+
+    /// Returns conditions of which a TCP segment meets one if it has data, a SYN, a FIN or a RST.
+    pub fn non_empty_segments() -> impl Iterator<Item = Self> {
+        // Rules cannot subtract lengths, but loading a byte beyond the end of a packet fails.
+        let with_data = (5..16_u8).map(|words| {
+            Self::default()
+                .load(TRANSPORT_HEADER, 12, 1)
+                .mask(&[0xf0])
+                .equals(&[words << 4])
+                .load(TRANSPORT_HEADER, 4 * u32::from(words), 1)
+                .compare(AT_LEAST, &[0])
+        });
+        let with_flag = Self::default()
+            .load(TRANSPORT_HEADER, 13, 1)
+            .mask(&[FIN | SYN | RST])
+            .compare(AT_LEAST, &[1]);
+        with_data.chain([with_flag])
+    }
+
+    /// Matches the TCP segments from one address and port to another.
+    pub fn connection(self, from: SocketAddr, to: SocketAddr) -> Self {
+        self.transport(TransportProtocol::Tcp)
+            .source_port(from.port())
+            .destination_port(to.port())
+            .source(from.ip())
+            .destination(to.ip())
     }
 
     /// Matches the TCP segments that do not reset a connection.

@@ -1,6 +1,7 @@
 //! An nftables table that counts the packets which a network namespace sends to each address.
 //!
 //! Only the ports of services become part of a key, so that new connections add no elements.
+//! Acknowledgements and keepalives do not count, as they say nothing about a program.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -10,7 +11,7 @@ use longhaul_measure::MAGIC;
 use longhaul_network::intended::PacketClass;
 use longhaul_shaping::{IpFamily, PortRange, TransportProtocol};
 use longhaul_tc::nftables::PacketField::{
-    self, Destination, DestinationPort, IcmpType, OutputInterface, Protocol, SourcePort,
+    self, Destination, DestinationPort, IcmpType, OutputInterface, Protocol, Source, SourcePort,
 };
 use longhaul_tc::nftables::{Hook, Rule, SetEdit, Table, TableEdit, TableFamily, TableLifetime};
 
@@ -22,6 +23,9 @@ const IGMP: u8 = 2;
 
 /// The protocol number, echo request and echo reply of ICMP for each version of IP.
 const ECHOES: [[u8; 3]; 2] = [[1, 8, 0], [58, 128, 129]];
+
+/// The chain that counts every packet which enters it.
+const COUNT: &str = "count";
 
 /// The set of the protocols and ports that are counted separately.
 const PORTS: &str = "ports";
@@ -91,10 +95,18 @@ impl PacketCounter {
         let mut edits = vec![
             TableEdit::AddTable(lifetime),
             TableEdit::Set(PORTS, SetEdit::Create(vec![Protocol, DestinationPort])),
+            TableEdit::AddChain(COUNT, None),
         ];
         let mut rules: Vec<_> = ignored.into_iter().map(Rule::accept).collect();
+        rules.push(
+            Rule::default()
+                .unless(Protocol, &[TransportProtocol::Tcp.number()])
+                .jump(COUNT),
+        );
+        rules.extend(Rule::non_empty_segments().map(|rule| rule.jump(COUNT)));
+
         for (set, family, ports) in SETS {
-            let key = [&[Destination(family), Protocol], ports].concat();
+            let key = [&[Source(family), Destination(family), Protocol], ports].concat();
             let any = Rule::default().destination(match family {
                 IpFamily::V4 => Ipv4Addr::UNSPECIFIED.into(),
                 IpFamily::V6 => Ipv6Addr::UNSPECIFIED.into(),
@@ -113,7 +125,7 @@ impl PacketCounter {
                     capacity: MAX_CLASSES,
                 },
             ));
-            rules.push(count);
+            edits.push(TableEdit::AddRule(COUNT, count));
         }
         for &(chain, hook) in chains {
             edits.push(TableEdit::AddChain(chain, Some(hook)));
@@ -181,12 +193,11 @@ impl PacketCounter {
 }
 
 fn parse_key(key: &[u8], family: IpFamily, ports: &[PacketField]) -> Option<PacketClass> {
-    let (destination, rest) = match family {
-        IpFamily::V4 => (IpAddr::from(*key.first_chunk::<4>()?), &key[4..]),
-        IpFamily::V6 => (IpAddr::from(*key.first_chunk::<16>()?), &key[16..]),
-    };
+    let (source, rest) = split_address(key, family)?;
+    let (destination, rest) = split_address(rest, family)?;
     let mut words = rest.chunks(4);
     let mut class = PacketClass {
+        source,
         destination,
         protocol: words.next()?[0],
         source_port: 0,
@@ -201,4 +212,11 @@ fn parse_key(key: &[u8], family: IpFamily, ports: &[PacketField]) -> Option<Pack
         }
     }
     Some(class)
+}
+
+fn split_address(key: &[u8], family: IpFamily) -> Option<(IpAddr, &[u8])> {
+    Some(match family {
+        IpFamily::V4 => (IpAddr::from(*key.first_chunk::<4>()?), &key[4..]),
+        IpFamily::V6 => (IpAddr::from(*key.first_chunk::<16>()?), &key[16..]),
+    })
 }

@@ -73,7 +73,10 @@ impl<'a> RuleEdit<'a> {
     }
 
     pub(super) fn is_heal(&self) -> bool {
-        self.change_is(|change| matches!(change, RuleChange::Heal(_)))
+        self.change_is(|change| match change {
+            RuleChange::Selected(_, inner) => matches!(**inner, RuleChange::Heal(_)),
+            other => matches!(other, RuleChange::Heal(_)),
+        })
     }
 
     pub(super) const fn refresh(&self) -> Option<&'a MatrixRefresh> {

@@ -54,6 +54,7 @@ impl Rules {
             let ports = super::PortFilter {
                 only: Vec::from_iter(setting.service),
                 except: setting.except.clone(),
+                hang: false,
             };
             let effect = setting.effect.to_string();
             let is_sum = matches!(setting.effect, SettingEffect::Shift(_));

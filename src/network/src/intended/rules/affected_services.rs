@@ -12,6 +12,7 @@ use longhaul_shaping::{
 /// The fields that assign a packet to a path and a service. A port that no service has may be 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PacketClass {
+    pub source: IpAddr,
     pub destination: IpAddr,
     pub protocol: u8,
     pub source_port: u16,
@@ -110,7 +111,9 @@ impl AffectedServices {
     pub fn ports(&self) -> impl Iterator<Item = (TransportProtocol, PortRange)> {
         let is_mixed = self.0.values().min() != self.0.values().max();
         self.0.keys().filter_map(move |service| match *service {
-            ProtocolPorts::Port(transport, ports) if is_mixed => Some((transport, ports)),
+            ProtocolPorts::Port(transport, ports) if is_mixed && !ports.is_full() => {
+                Some((transport, ports))
+            }
             _ => None,
         })
     }
@@ -119,20 +122,26 @@ impl AffectedServices {
 /// Returns the precedence of a service, if it matches the packets.
 fn rank(service: ProtocolPorts, packets: PacketClass) -> Option<Precedence> {
     [
-        (PortSide::Destination, packets.destination_port),
-        (PortSide::Source, packets.source_port),
+        (
+            PortSide::Destination,
+            packets.destination,
+            packets.destination_port,
+        ),
+        (PortSide::Source, packets.source, packets.source_port),
     ]
     .into_iter()
-    .filter(|&(_, port)| match service {
+    .filter(|&(_, address, port)| match service {
         ProtocolPorts::All => true,
         ProtocolPorts::Protocol(protocol) => {
             protocol.number(&packets.destination.into()) == packets.protocol
         }
         ProtocolPorts::Port(transport, ports) => {
-            transport.number() == packets.protocol && ports.contains(port)
+            transport.number() == packets.protocol
+                && (ports.contains(port) || ports.is_full())
+                && ports.is_on(address)
         }
     })
-    .filter_map(|(side, _)| service.precedence(side))
+    .filter_map(|(side, ..)| service.precedence(side))
     .min()
 }
 

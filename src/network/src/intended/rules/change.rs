@@ -42,7 +42,7 @@ pub enum RuleChange {
     /// Changes paths under a tag, by which [`Self::RemoveTagged`] undoes exactly that.
     Tagged(u64, Box<Self>),
     RemoveTagged(u64),
-    /// Restricts a change of paths, a profile or a partition to some ports.
+    /// Restricts a change of paths, a profile, a partition or its end to some ports.
     Selected(PortFilter, Box<Self>),
 }
 
@@ -68,7 +68,10 @@ impl RuleChange {
     pub(super) fn accepts_ports(&self) -> bool {
         match self {
             Self::Set(rule) => rule.link().is_none() && !rule.changes_links() && !rule.puts_back(),
-            other => matches!(other, Self::Profile { .. } | Self::Partition(_)),
+            other => matches!(
+                other,
+                Self::Profile { .. } | Self::Partition(_) | Self::Heal(_)
+            ),
         }
     }
 
@@ -86,6 +89,7 @@ impl RuleChange {
         match self {
             Self::Set(rule) => rule.puts_back(),
             Self::Several { changes, .. } => changes.iter().all(Self::only_removes),
+            Self::Selected(_, change) => change.only_removes(),
             Self::Heal(_)
             | Self::Undo(_)
             | Self::Converge(_)
@@ -95,8 +99,7 @@ impl RuleChange {
             | Self::Partition(_)
             | Self::Reject(_)
             | Self::EndNetwork(_)
-            | Self::Tagged(..)
-            | Self::Selected(..) => false,
+            | Self::Tagged(..) => false,
         }
     }
 

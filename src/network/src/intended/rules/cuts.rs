@@ -81,6 +81,34 @@ impl Rules {
         Ok(self.healed_paths(&earlier, scope))
     }
 
+    /// Ends the partitions and rejections, between these sides if any, that affect only the
+    /// services that `ports` selects.
+    pub(super) fn heal_services(
+        &mut self,
+        sides: Option<&Partition>,
+        ports: &PortFilter,
+        scope: &NameScope,
+        regions: &Regions,
+    ) -> Result<Vec<NodePair>, RuleError> {
+        let mut ended = self.cuts.clone();
+        if let Some(sides) = sides {
+            let stated = self.as_stated(sides, scope, regions);
+            ended.retain(|cut| stated.as_ref().is_some_and(|own| cut.is_partition(own)));
+            ended.extend(self.rejections_between(sides));
+        }
+        ended.retain(|cut| cut.services().iter().all(|own| ports.selects(*own)));
+        if ended.is_empty() && !self.cuts.is_empty() {
+            let labels = self.cuts.iter().map(ResolvedPartition::label);
+            return Err(RuleError::NotLimitedToServers(labels.collect()));
+        }
+
+        let earlier = self.clone();
+        for cut in ended {
+            self.perform(Operation::Undo(cut));
+        }
+        Ok(self.healed_paths(&earlier, scope))
+    }
+
     pub(super) fn undo(
         &mut self,
         change: &RuleChange,

@@ -225,14 +225,13 @@ impl SenderSettings<'_> {
         if has_new_uplink {
             set_uplink(&mut intent, self.links[0]);
         }
-        for service in settings.iter().filter_map(|setting| setting.service) {
-            intent.set_apart(service);
-        }
+        let mut named = Vec::from_iter(settings.iter().filter_map(|setting| setting.service));
         for service in settings.iter().flat_map(|setting| &setting.except) {
             if !is_covered(*service, &exempt_services(self.base, self.scope, to)) {
-                intent.set_apart(*service);
+                named.push(*service);
             }
         }
+        intent.set_all_apart(&named);
         intent.all = impair(intent.all, effects_on(ProtocolPorts::All, settings));
         for (ports, impairment) in &mut intent.ports {
             *impairment = impair(impairment.clone(), effects_on(*ports, settings));

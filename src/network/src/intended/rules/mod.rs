@@ -76,6 +76,11 @@ pub enum RuleError {
     #[error("there is no partition {0}; {known}", known = list(.1))]
     NoSuchPartition(Partition, Vec<Partition>),
     #[error(
+        "no partition or rejection is limited to these servers; `longhaul heal` ends all: {}",
+        .0.join("; ")
+    )]
+    NotLimitedToServers(Vec<String>),
+    #[error(
         "cannot read the `set` rules and partitions stored on the nodes: {0}; apply the delays \
          again"
     )]
@@ -346,6 +351,9 @@ impl Rules {
                 self.partition(partition, ports, until, scope, regions)?
             }
             RuleChange::Reject(rejection) => self.reject(rejection, until, scope, regions)?,
+            RuleChange::Heal(partition) if !ports.is_empty() => {
+                self.heal_services(partition.as_ref(), ports, scope, regions)?
+            }
             RuleChange::Heal(partition) => self.heal(partition.as_ref(), scope, regions)?,
             RuleChange::Undo(change) => self.undo(change, scope, regions)?,
             RuleChange::EndNetwork(end) => {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::node_selection::PathSelection;
 use super::{Expiry, PortFilter, RejectionSettings};
 use longhaul_core::sanitize::OneLine;
+use longhaul_shaping::ProtocolPorts;
 
 /// A cut between two sides. Each side is a list of nodes, patterns, regions and services.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,6 +86,16 @@ impl ResolvedPartition {
 
     pub(super) fn is_partition(&self, stated: &Partition) -> bool {
         self.loses_packets() && self.stated.is_same(stated)
+    }
+
+    /// Returns services that include all the traffic which the rule affects.
+    pub(super) fn services(&self) -> Vec<ProtocolPorts> {
+        let wrapped = self.rejection.as_ref().and_then(|own| own.wrapped.as_ref());
+        match wrapped {
+            Some(servers) => servers.tcp_services(),
+            None if self.ports.only.is_empty() => vec![ProtocolPorts::All],
+            None => self.ports.only.clone(),
+        }
     }
 
     /// Describes the rule with its kind, as in `partition between a and b`.

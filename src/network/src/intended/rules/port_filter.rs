@@ -7,16 +7,34 @@ use serde::{Deserialize, Serialize};
 use super::{NameScope, Rules, SettingEffect};
 use crate::intended::resolved_rule::NodePair;
 use longhaul_core::units::Probability;
-use longhaul_shaping::{Impairment, PacketSelector, PathImpairments, ProtocolPorts, Row};
+use longhaul_shaping::{Impairment, PacketSelector, PathImpairments, Protocol, ProtocolPorts, Row};
 
 /// The default selects all packets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PortFilter {
     pub only: Vec<ProtocolPorts>,
     pub except: Vec<ProtocolPorts>,
+    /// True if a partition cuts only the data of TCP connections, so that they open and then hang.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hang: bool,
 }
 
 impl PortFilter {
+    /// Narrows the filter to the data of its TCP connections. Returns `None` if it has none.
+    pub fn hanging(mut self) -> Option<Self> {
+        let tcp = ProtocolPorts::Protocol(Protocol::Tcp);
+        if self.only.is_empty() {
+            self.only.push(tcp);
+        }
+        for services in [&mut self.only, &mut self.except] {
+            services.retain(|service| tcp.covers(service));
+        }
+
+        self.hang = true;
+        let has_connections = self.only.iter().any(|service| self.selects(*service));
+        has_connections.then_some(self)
+    }
+
     pub fn is_empty(&self) -> bool {
         self.only.is_empty() && self.except.is_empty()
     }
@@ -38,7 +56,8 @@ impl PortFilter {
 /// Formats a suffix such as ` for tcp except tcp:22`, which is empty for all packets.
 impl fmt::Display for PortFilter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (word, services) in [("for", &self.only), ("except", &self.except)] {
+        let start = if self.hang { "for the data of" } else { "for" };
+        for (word, services) in [(start, &self.only), ("except", &self.except)] {
             if !services.is_empty() {
                 let names: Vec<String> = services.iter().map(ToString::to_string).collect();
                 write!(f, " {word} {}", names.join(","))?;
@@ -123,12 +142,10 @@ pub(super) fn cut_ports(row: &mut Row, scope: &NameScope, ends: NodePair, filter
             intent.ports.push((service, Impairment::default()));
         }
     }
-    for service in filters
+    let named = filters
         .iter()
-        .flat_map(|filter| filter.only.iter().chain(&filter.except))
-    {
-        intent.set_apart(*service);
-    }
+        .flat_map(|filter| filter.only.iter().chain(&filter.except));
+    intent.set_all_apart(&named.copied().collect::<Vec<_>>());
     let services = intent
         .ports
         .iter_mut()
@@ -138,12 +155,15 @@ pub(super) fn cut_ports(row: &mut Row, scope: &NameScope, ends: NodePair, filter
         let is_protected = impairment.is_nothing()
             && service != ProtocolPorts::All
             && protected.contains(&service);
-        if filters.iter().any(|filter| {
+        let mut cutting = filters.iter().filter(|filter| {
             filter.selects(service) && (!is_protected || filter.only.contains(&service))
-        }) {
+        });
+        if cutting.clone().any(|filter| !filter.hang) {
             *impairment = Impairment::delay(impairment.delay)
                 .with_uplink(impairment.uplink)
                 .with_loss(Probability::ONE.into());
+        } else if cutting.next().is_some() {
+            impairment.drops_data = true;
         }
     }
     set_path(row, scope, ends, &intent);

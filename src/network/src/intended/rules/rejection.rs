@@ -12,7 +12,7 @@ use super::{Expiry, NameScope, Partition, PortFilter, ResolvedPartition, RuleErr
 use crate::intended::Regions;
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeIndex;
-use longhaul_shaping::{PacketSelector, ProtocolPorts, TransportProtocol};
+use longhaul_shaping::{PacketSelector, Protocol, ProtocolPorts, TransportProtocol};
 
 /// A rejection as the user stated it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,7 +59,7 @@ pub struct NodeRejection {
 }
 
 impl ServerFilter {
-    /// Selects these ports at any address.
+    /// Selects these ports, at any address unless they have a host.
     pub fn from_ports(ports: &PortFilter) -> Self {
         let only: &[ProtocolPorts] = if ports.only.is_empty() {
             &[ProtocolPorts::All]
@@ -67,28 +67,48 @@ impl ServerFilter {
             &ports.only
         };
         Self {
-            only: at_any_address(only),
-            except: at_any_address(&ports.except),
+            only: selectors(only),
+            except: selectors(&ports.except),
         }
+    }
+
+    pub(super) fn tcp_services(&self) -> Vec<ProtocolPorts> {
+        let mut services = Vec::new();
+        for PacketSelector { prefix, service } in &self.only {
+            let Some(tcp) = service.intersection(ProtocolPorts::Protocol(Protocol::Tcp)) else {
+                continue;
+            };
+            if prefix.prefix_len() == 0 {
+                services.push(tcp);
+            } else {
+                services.extend(tcp.on_host(*prefix));
+            }
+        }
+        services
     }
 }
 
-fn at_any_address(services: &[ProtocolPorts]) -> Vec<PacketSelector> {
-    [IpNet::V4(Ipv4Net::default()), IpNet::V6(Ipv6Net::default())]
-        .into_iter()
-        .flat_map(|prefix| {
-            services.iter().map(move |service| PacketSelector {
-                prefix,
-                service: *service,
-            })
-        })
-        .collect()
+fn selectors(services: &[ProtocolPorts]) -> Vec<PacketSelector> {
+    let mut selectors = Vec::new();
+    for any in [IpNet::V4(Ipv4Net::default()), IpNet::V6(Ipv6Net::default())] {
+        for service in services {
+            let prefix = service.host().unwrap_or(any);
+            let service = service.on_any_host();
+            selectors.extend(
+                any.contains(&prefix)
+                    .then_some(PacketSelector { prefix, service }),
+            );
+        }
+    }
+    selectors
 }
 
 /// Returns the port if the filter selects exactly one.
 fn single_port(ports: &PortFilter) -> Option<u16> {
     match (ports.only.as_slice(), ports.except.as_slice()) {
-        ([ProtocolPorts::Port(TransportProtocol::Tcp, range)], []) if range.is_single() => {
+        ([service @ ProtocolPorts::Port(TransportProtocol::Tcp, range)], [])
+            if range.is_single() && service.host().is_none() =>
+        {
             Some(range.first())
         }
         _ => None,
@@ -137,6 +157,9 @@ impl ResolvedPartition {
         let servers = self.servers();
         match (servers.as_str(), single_port(&self.ports)) {
             ("*", Some(port)) => write!(f, "connections to port {port}")?,
+            ("*", None) if self.ports.only.iter().any(|own| own.host().is_some()) => {
+                write!(f, "connections{}", self.ports)?;
+            }
             ("*", None) => write!(f, "connections to all servers{}", self.ports)?,
             (names, Some(port)) => write!(f, "connections to {}:{port}", OneLine(names))?,
             (names, None) => write!(f, "connections to {}{}", OneLine(names), self.ports)?,

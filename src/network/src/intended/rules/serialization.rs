@@ -73,6 +73,11 @@ impl Rules {
     }
 
     fn decode(json: &str) -> Result<Self, RuleError> {
+        if json.starts_with(r#"["","","#) {
+            let (_, _, _, rules): (String, String, String, Self) =
+                longhaul_core::json::from_str(json)?;
+            return Ok(rules);
+        }
         if json.starts_with(r#"["","#) {
             let (_, _, rules): (String, String, Self) = longhaul_core::json::from_str(json)?;
             return Ok(rules);
@@ -87,7 +92,9 @@ impl Rules {
     fn encode(&self) -> StoredRules {
         // An older version would skip the new fields. It fails on these forms, and quotes the text.
         let needs_protocol_11 = self.has_rejections() || self.network_end.is_some();
-        let json = if needs_protocol_11 {
+        let json = if self.cuts.iter().any(|cut| cut.ports.hang) {
+            serde_json::json!(("", "", "these rules need a newer longhaul", self))
+        } else if needs_protocol_11 {
             serde_json::json!(("", "these rules need a newer longhaul", self))
         } else if self.has_port_filters() {
             serde_json::json!(("rules for single ports need a newer longhaul", self))

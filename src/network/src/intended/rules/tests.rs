@@ -3,6 +3,7 @@
 
 mod links;
 mod model;
+mod servers;
 
 use std::net::Ipv4Addr;
 

@@ -258,6 +258,7 @@ fn seeded_changes_of_ports_agree_with_model() {
             let ports = PortFilter {
                 only: Vec::from_iter((mode == 1).then_some(named)),
                 except: Vec::from_iter((mode == 2).then_some(named)),
+                hang: false,
             };
             let fields = ["delay=0ms", "delay=7ms", "delay=+3ms"]
                 .get(action)
