@@ -1,4 +1,4 @@
-//! Installs the pytest plugin and runs its tests, and runs the examples for Go and Node.js.
+//! Installs the pytest plugin and runs its tests, and runs the examples for Go, Java and Node.js.
 
 use std::fs;
 use std::path::Path;
@@ -18,7 +18,8 @@ chmod 755 .
 cp -r "$0" clients
 pip() { /usr/bin/python3 -m pip --quiet "$@"; }
 pip wheel --no-deps --wheel-dir wheels clients/python
-pip install --target site wheels/*.whl pytest==8.4.2 pytest-xdist==3.8.0 redis==6.4.0 'psycopg[binary]==3.2.10'
+pip install --target site wheels/*.whl pytest==8.4.2 pytest-xdist==3.8.0 redis==6.4.0 'psycopg[binary]==3.2.10' \
+  requests==2.32.5 urllib3==2.5.0
 git init --quiet
 git add clients
 git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit --quiet --message test
@@ -112,6 +113,38 @@ fn installed_pytest_plugin_passes_its_tests_in_parallel() {
     );
     assert_shown("docs/guides/test-runners.md", "pytest -q", &printed);
     check_example_under_wrap(&site);
+    check_table_for_toxiproxy(&site);
+}
+
+/// Runs the commands of the guide's table against a web server that is already running.
+fn check_table_for_toxiproxy(site: &Path) {
+    const SCRIPT: &str = r#"
+PATH=$PATH:/usr/sbin:/sbin
+ip link set lo up
+echo > small
+head -c 125000 /dev/zero > large
+/usr/bin/python3 -m http.server --protocol HTTP/1.1 --bind 127.0.0.1 8080 > /dev/null 2>&1 &
+trap 'kill $!' EXIT
+until curl -s 127.0.0.1:8080/small; do sleep 0.05; done
+unshare --map-user=1000 --map-group=1000 longhaul wrap --only 8080 -- "$0" -q -p no:cacheprovider wrap/test_toxiproxy.py
+"#;
+    let user = User::all().remove(0);
+    succeed(
+        in_copy(&user, "python", Path::new("unshare"))
+            .args(["-rn", "sh", "-ec", SCRIPT])
+            .arg(site.join("bin/pytest"))
+            .env("PYTHONPATH", site),
+    );
+
+    let guide = include_str!("../../docs/guides/test-runners.md");
+    let (_, table) = guide.split_once("| Toxiproxy | longhaul |").unwrap();
+    let cells = table.lines().filter_map(|row| row.split(" | ").nth(1));
+    let commands = Vec::from_iter(cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)));
+    assert!(commands.len() >= 10, "{commands:?}");
+    let tests = include_str!("../../clients/python/wrap/test_toxiproxy.py");
+    for command in commands {
+        assert!(tests.contains(&format!("{command}\"")), "{command}");
+    }
 }
 
 /// Runs the example beside a Redis that is already running, and then with a mistyped port.
@@ -164,6 +197,39 @@ fn go_example_passes() {
             .env("GOPATH", user.folder().join("modules")),
     );
     assert!(output.contains("--- PASS"), "{output}");
+}
+
+#[test]
+fn java_example_passes() {
+    let Some(maven) = programs::find_or_skip("mvn") else {
+        return;
+    };
+    let user = User::all().remove(0);
+    // Debian's packages have JUnit and the plug-ins, though Surefire in a version of their own.
+    let repository = user.folder().join("repository");
+    succeed(
+        user.command_for("cp")
+            .args(["-rsL", "/usr/share/maven-repo"])
+            .arg(&repository),
+    );
+    let mut command = in_copy(&user, "java", &maven);
+    succeed(
+        Command::new("chmod")
+            .arg("a+w")
+            .arg(user.folder().join("java")),
+    );
+
+    command.args([
+        "--offline",
+        "--batch-mode",
+        "-Dsurefire.version=2.22.3",
+        "test",
+    ]);
+    let output = succeed(command.arg(format!("-Dmaven.repo.local={}", repository.display())));
+    assert!(
+        output.contains("Tests run: 1, Failures: 0, Errors: 0, Skipped: 0"),
+        "{output}"
+    );
 }
 
 #[test]

@@ -16,7 +16,7 @@ Nodes = str | Iterable[str]
 """A node, a region, a pattern such as `db*`, or several of them."""
 
 Ports = int | str | Iterable[int | str]
-"""A port, a range or protocol such as `8000-8010` or `udp:53`, or several of them."""
+"""A port, a range or protocol such as `8000-8010` or `udp:53`, a host under `wrap`, or several."""
 
 LOG_TAIL_BYTES = 4000
 
@@ -29,6 +29,13 @@ new_evidence: list[dict[str, Any]] = []
 new_warnings: list[str] = []
 
 closing_notes: list[str] = []
+
+
+class NeedsWrapError(LonghaulError):
+    """A test that was written for `longhaul wrap` runs without it."""
+
+    def __init__(self, alternative: str) -> None:
+        super().__init__(f"run this test with `longhaul wrap --only PORT -- pytest`, {alternative}")
 
 
 class Fault:
@@ -124,14 +131,17 @@ class Lab:
         *,
         one_way: bool = False,
         only: Ports | None = None,
+        hang: bool = False,
     ) -> Fault:
         """Drops the packets between `a` and `b`, or between `a` and all other nodes.
 
-        Under `wrap`, `a` defaults to the tests. `only` limits the partition to some ports.
+        Under `wrap`, `a` defaults to the tests. `only` limits the partition to some ports. With
+        `hang`, TCP connections still open, and only their data is held back.
         """
+        self._require_nodes(a)
         sides = [_join(side) for side in (a, b) if side is not None]
         sides = [*sides, "--one-way"] if one_way else sorted(sides)
-        argv = ["partition", *sides, *_only(only)]
+        argv = ["partition", *sides, *_only(only), *(["--hang"] if hang else [])]
         return self._cause(argv, [*argv, "--clear"])
 
     def heal(self) -> None:
@@ -153,6 +163,7 @@ class Lab:
         Under `wrap`, the default is both directions. Ending the fault restores the values of the
         lab file and of other changes on these paths.
         """
+        self._require_nodes(source)
         ends = [_join(end) for end in (source, node) if end is not None]
         paths = [*ends, *(["--both"] if both else []), *_only(only)]
         options = [f"--{name.replace('_', '-')}={value}" for name, value in fields.items()]
@@ -201,6 +212,10 @@ class Lab:
     def _require_lab(self) -> None:
         if self._is_project:
             raise LonghaulError("only labs run programs; use the container engine's commands")
+
+    def _require_nodes(self, nodes: Nodes | None) -> None:
+        if nodes is None and self._holder is not None:
+            raise NeedsWrapError("or name the nodes of its faults")
 
     def _track(self, undo: Callable[[], object], *, needs_network: bool = False) -> Fault:
         fault = Fault(undo)

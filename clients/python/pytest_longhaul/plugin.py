@@ -3,13 +3,14 @@
 import contextlib
 import os
 import warnings
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from .command import LonghaulError, enclosing_lab, is_in_project, is_supported
-from .lab import Lab, closing_notes, new_evidence, new_warnings, open_labs
+from .lab import Lab, NeedsWrapError, closing_notes, new_evidence, new_warnings, open_labs
 
 DEFAULT_FILE = "lab.yaml"
 
@@ -27,7 +28,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--longhaul-skip-unsupported",
         action="store_true",
-        help="skip the tests that need a lab on other systems than Linux",
+        help="skip the tests that need Linux on other systems, and those that need `wrap` without it",
     )
 
 
@@ -75,10 +76,7 @@ def _nearest_file(test: Path, root: Path) -> Path:
         # A lab file runs programs, so one from outside of the project must not be used.
         if folder == root or not folder.is_relative_to(root):
             break
-    raise LonghaulError(
-        f"there is no {DEFAULT_FILE} in {test.parent} or above it in pytest's rootdir; "
-        'write one, name a file with @pytest.mark.lab("FILE"), or run `longhaul wrap -- pytest`'
-    )
+    raise NeedsWrapError(f"or write a {DEFAULT_FILE} in its folder or above it in the rootdir")
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -181,3 +179,19 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
             opened._take_evidence(opened._status(), is_final=is_own)
     # The faults of a failed test must not fail the next one.
     _judge_evidence(item, may_fail=False)
+
+
+@pytest.hookimpl(hookwrapper=True, specname="pytest_runtest_makereport")
+def pytest_report_missing_wrap(
+    item: pytest.Item, call: pytest.CallInfo[None]
+) -> Generator[None, Any, None]:
+    """Reports a test that needs `wrap` in one line, or skips it."""
+    report: pytest.TestReport = (yield).get_result()
+    if not (report.failed and call.excinfo and call.excinfo.errisinstance(NeedsWrapError)):
+        return
+    advice = str(call.excinfo.value)
+    if item.config.getoption("longhaul_skip_unsupported"):
+        report.outcome = "skipped"
+        report.longrepr = (str(item.path), (item.location[1] or 0) + 1, advice)
+    else:
+        report.longrepr = advice

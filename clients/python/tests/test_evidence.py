@@ -6,6 +6,7 @@ import random
 import socket
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -43,6 +44,28 @@ def test_counts_match_a_model_of_overlapping_faults(seed, tmp_path):
         faults = json.loads(lab.call("status", "--json"))["faults"]
     assert [fault["packets"] for fault in faults] == expected
     assert [index for index, fault in enumerate(faults) if fault["active"]] == list(active)
+
+
+@pytest.mark.parametrize("delay", [0, 1, 10, 30])
+def test_acknowledgements_are_no_evidence(lab, delay):
+    lab.set("app", "db", both=True, delay=f"{delay}ms")
+    with socket.create_connection(("127.0.0.1", lab.port("app", "db", 6379)), 30) as db:
+
+        def ping():
+            db.sendall(b"PING\r\n")
+            assert db.recv(7) == b"+PONG\r\n"
+
+        for _ in range(25):
+            ping()
+            ping()
+            with lab.set("app", "db", both=True, loss="0.0001%"):
+                time.sleep(0.05)
+        with lab.partition("app", "db", hang=True):
+            db.sendall(b"PING\r\n")
+            db.settimeout(0.3)
+            pytest.raises(TimeoutError, db.recv, 7)
+    counts = [fault["affected"] for fault in json.loads(lab.call("status", "--json"))["faults"]]
+    assert (counts[-26:-1], counts[-1] > 0) == ([0] * 25, True)
 
 
 # Sends one datagram for each pair of ports.

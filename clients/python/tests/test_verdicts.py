@@ -78,7 +78,7 @@ def test_missing_and_wrong_files_are_errors(pytester):
     """)
     result = pytester.runpytest_subprocess(timeout=120)
     result.assert_outcomes(errors=2)
-    result.stdout.fnmatch_lines(["E *there is no lab.yaml*", "E *soon*"])
+    result.stdout.fnmatch_lines(["run this test with *, or write a lab.yaml in *", "E *soon*"])
 
 
 def test_suite_on_a_node_uses_the_enclosing_lab(suite):
@@ -195,6 +195,21 @@ def test_marker_is_refused_with_another_lab_and_skips_on_other_systems(suite):
     suite.runpytest_subprocess(option, timeout=120).assert_outcomes(passed=1, failed=1)
     suite.makeconftest("import sys; sys.platform = 'freebsd14'")
     suite.runpytest_subprocess(option, timeout=120).assert_outcomes(skipped=2)
+
+
+@pytest.mark.parametrize("has_lab_file", [False, True])
+def test_test_for_wrap_says_how_to_run_it_or_is_skipped(suite, has_lab_file):
+    if not has_lab_file:
+        (suite.path / "lab.yaml").unlink()
+    suite.makepyfile("def test_cut(lab):\n    lab.partition(only=6379)")
+    result = suite.runpytest_subprocess(timeout=120)
+    result.assert_outcomes(**{"failed" if has_lab_file else "errors": 1})
+    advice = "run this test with `longhaul wrap --only PORT -- pytest`, or *"
+    result.stdout.fnmatch_lines(["*_ *test_cut _*", advice], consecutive=True)
+
+    result = suite.runpytest_subprocess("--longhaul-skip-unsupported", "-rs", timeout=120)
+    result.assert_outcomes(skipped=1)
+    result.stdout.fnmatch_lines([f"SKIPPED * {advice}"])
 
 
 def test_note_of_a_parallel_worker_is_shown(pytester):

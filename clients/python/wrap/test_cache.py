@@ -18,8 +18,8 @@ def test_slow(lab, cache):
         assert time.monotonic() - start >= 0.3
 
 
-def test_cut(lab, cache):
-    with lab.partition(only=6379), pytest.raises(redis.TimeoutError):
+def test_hang(lab, cache):
+    with lab.partition(only=6379, hang=True), pytest.raises(redis.TimeoutError):
         cache.get("key")
 
 
