@@ -139,7 +139,9 @@ unshare --map-user=1000 --map-group=1000 longhaul wrap --only 8080 -- "$0" -q -p
     let guide = include_str!("../../docs/guides/test-runners.md");
     let (_, table) = guide.split_once("| Toxiproxy | longhaul |").unwrap();
     let cells = table.lines().filter_map(|row| row.split(" | ").nth(1));
-    let commands = Vec::from_iter(cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)));
+    let commands: Vec<_> = cells
+        .flat_map(|cell| cell.split('`').skip(1).step_by(2))
+        .collect();
     assert!(commands.len() >= 10, "{commands:?}");
     let tests = include_str!("../../clients/python/wrap/test_toxiproxy.py");
     for command in commands {

@@ -44,7 +44,10 @@ fn ephemeral_ports_of_a_plain_wrap_are_pointed_out() {
             ),
         ] {
             let said = run(user, scenario, options);
-            let advice = Vec::from_iter(said.lines().filter(|line| line.ends_with("with --only")));
+            let advice: Vec<_> = said
+                .lines()
+                .filter(|line| line.ends_with("with --only"))
+                .collect();
             assert_eq!(advice.len(), usize::from(expected.is_some()), "{said}");
             assert!(
                 expected.is_none_or(|start| advice[0].starts_with(start)),

@@ -8,7 +8,7 @@ use crate::cluster::{Cluster, file};
 use crate::rescheduling::OBJECT;
 use crate::shop::{Load, start_shop};
 
-const STEP: Duration = Duration::from_secs(240);
+const STEP: Duration = Duration::from_mins(4);
 
 /// The users' round trips in milliseconds: to a near node, and to a far one.
 const NEAR_MS: f64 = 10.0;

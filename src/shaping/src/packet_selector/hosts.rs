@@ -90,19 +90,20 @@ impl ProtocolPorts {
         if other.covers(&self) {
             return Some(self);
         }
-        let (Self::Port(transport, these), Self::Port(theirs, those)) = (self, other) else {
+        let (Self::Port(transport, left), Self::Port(other_transport, right)) = (self, other)
+        else {
             return None;
         };
-        if transport != theirs {
+        if transport != other_transport {
             return None;
         }
 
-        let host = if these.has_host_of(those) {
-            those.host
+        let host = if left.has_host_of(right) {
+            right.host
         } else {
-            those.has_host_of(these).then_some(these.host)?
+            right.has_host_of(left).then_some(left.host)?
         };
-        let ports = PortRange::new(these.first.max(those.first), these.last.min(those.last))?;
+        let ports = PortRange::new(left.first.max(right.first), left.last.min(right.last))?;
         Some(Self::Port(transport, PortRange { host, ..ports }))
     }
 }

@@ -225,7 +225,10 @@ impl SenderSettings<'_> {
         if has_new_uplink {
             set_uplink(&mut intent, self.links[0]);
         }
-        let mut named = Vec::from_iter(settings.iter().filter_map(|setting| setting.service));
+        let mut named: Vec<_> = settings
+            .iter()
+            .filter_map(|setting| setting.service)
+            .collect();
         for service in settings.iter().flat_map(|setting| &setting.except) {
             if !is_covered(*service, &exempt_services(self.base, self.scope, to)) {
                 named.push(*service);
