@@ -244,7 +244,7 @@ fn senders_are_slowed_only_while_the_line_cannot_keep_up() {
 
         wait_until("the senders are slowed", || {
             stutter(&user);
-            unsent_limit(&user, "n1") == "131073"
+            unsent_limit(&user, "n1") == "32769"
         });
         assert!(describe(&user.run(&["status"])).contains("TCP senders were slowed down"));
         drop(flood.stdin.take());

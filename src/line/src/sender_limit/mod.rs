@@ -21,8 +21,9 @@ use longhaul_core::units::Span;
 const SETTING: &str = "/proc/sys/net/ipv4/tcp_notsent_lowat";
 /// The kernel's default.
 const UNLIMITED: &str = "4294967295\n";
-/// 128 KiB and one byte, which tells this limit from one that a user has set.
-const LIMITED: &str = "131073\n";
+/// 32 KiB and one byte, which tells this limit from one that a user has set. With 128 KiB, the
+/// central line carries a little more, but falls behind on shared links.
+const LIMITED: &str = "32769\n";
 
 static IS_ALLOWED: AtomicBool = AtomicBool::new(false);
 
