@@ -1,7 +1,7 @@
 //! Resets connections whose other socket is out of reach.
 //!
-//! Aborting a socket gives its program `ECONNABORTED`, which many clients do not retry. Only a reset
-//! with the right sequence number gives `ECONNRESET`. A socket reveals its numbers when it
+//! Aborting a socket gives its program `ECONNABORTED`, which many clients do not retry. Only a
+//! reset with the right sequence number gives `ECONNRESET`. A socket reveals its numbers when it
 //! acknowledges a segment outside its window (RFC 9293, section 3.10.7.4).
 
 use std::collections::BTreeSet;
@@ -33,9 +33,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 type Ends = (SocketAddrV4, SocketAddrV4);
 
 impl TcpSockets {
-    /// Resets both ends of these connections, as a router between them could, and returns the number
-    /// of those that have ended. Only IPv4 is supported. The calling thread must be in the sockets'
-    /// network namespace, whose loopback interface must accept all source addresses.
+    /// Resets both ends of these connections, as a router between them could, and returns the
+    /// number of those that have ended. Only IPv4 is supported. The calling thread must be in the
+    /// sockets' network namespace, whose loopback interface must accept all source addresses.
     pub fn forge_resets(&self, sockets: &[TcpSocket]) -> io::Result<usize> {
         let connections: Vec<Ends> = sockets.iter().filter_map(ipv4_ends).collect();
         if connections.is_empty() {
