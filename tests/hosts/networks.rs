@@ -196,6 +196,8 @@ fn refused_apply_keeps_the_earlier_interface() {
             &printed,
             &["--interface", "every node keeps its previous delays"],
         );
+        let status = site.run("status --hosts h1,h2", 0);
+        assert!(!status.contains("another program"), "{status}");
         site.run("set h2 h1 --delay 100ms --hosts h1,h2", 0);
         assert_only_eth1(&site, 150.0);
     });

@@ -332,6 +332,12 @@ impl AgentDaemon<'_> {
         if self.reconciler.desired.is_none() || self.reconciler.missing().is_some() {
             return;
         }
+        // A restart would fail the change, which may itself repair the node, as a rollback does.
+        if self.pending.values().any(PendingRequest::is_change) {
+            self.reconciler.needs_check = true;
+            return;
+        }
+
         let differences = match response {
             Response::Status(status) => status.differences.len(),
             _ => 0,

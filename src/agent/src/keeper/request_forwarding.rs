@@ -41,6 +41,8 @@ pub(super) enum RequestKind {
     /// Applies impairments to the node. Contains the whole request.
     Apply(Box<Request>),
     Clear,
+    /// Changes the settings, in preparation for a request that applies impairments.
+    Configure,
     Replay(Box<ReplayRequest>),
     /// Starts the most recently accepted timeline at this time.
     Begin(u64),
@@ -59,6 +61,7 @@ impl RequestKind {
         match request {
             Request::Apply { .. } => Self::Apply(Box::new(request.clone())),
             Request::Clear => Self::Clear,
+            Request::Configure(_) => Self::Configure,
             Request::Replay(order) => Self::Replay(Box::new(order.clone())),
             Request::BeginReplay { start_realtime_ns } => Self::Begin(*start_realtime_ns),
             Request::TakeUp(replay) => Self::TakeUp(replay.clone()),
@@ -76,6 +79,20 @@ impl PendingRequest {
             Self::Forwarded { session, .. } => Some(*session),
             _ => None,
         }
+    }
+
+    /// Returns `true` if a session has sent this request to change the node's impairments.
+    pub(super) const fn is_change(&self) -> bool {
+        matches!(
+            self,
+            Self::Forwarded {
+                kind: RequestKind::Apply(_)
+                    | RequestKind::Clear
+                    | RequestKind::Configure
+                    | RequestKind::Replay(_),
+                ..
+            }
+        )
     }
 
     pub(super) const fn id(&self) -> Option<u64> {
@@ -313,7 +330,8 @@ impl AgentDaemon<'_> {
                 self.reconciler.extend_status(response);
                 self.add_member_status(response);
             }
-            (RequestKind::Begin(_), Some(_)) | (RequestKind::Other, _) => {}
+            (RequestKind::Begin(_), Some(_)) | (RequestKind::Configure | RequestKind::Other, _) => {
+            }
         }
     }
 }

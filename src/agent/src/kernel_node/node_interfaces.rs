@@ -112,36 +112,57 @@ impl NodeInterfaces {
         Ok(())
     }
 
-    /// Brings the interfaces into line with the settings, before they get a new row.
-    fn adopt_settings(&mut self) -> Result<(), NodeError> {
+    /// Brings the interfaces into line with the settings, before they get a new row. Nothing is
+    /// changed if the row has link limits that the new interfaces cannot keep.
+    fn adopt_settings(&mut self, has_link_limits: bool) -> Result<(), NodeError> {
         self.refresh()?;
-        if self.name == ROUTED_INTERFACES {
-            let mut links = link::list(&mut Connection::open()?)?;
-            links.retain(|link| self.settings.interfaces.contains(&link.name));
-            self.all.retain(|interface| !interface.is_unused());
-            for mut dropped in self
-                .all
-                .extract_if(.., |known| links.iter().all(|link| link.name != known.name))
-            {
-                dropped.clear()?;
-            }
-            let open = if links.len() == 1 {
-                KernelTc::open
-            } else {
-                KernelTc::open_one_of_several
-            };
-            for link in links {
-                if self.all.iter().all(|known| known.name != link.name) {
-                    let abilities = self
-                        .abilities
-                        .clone()
-                        .map(|abilities| longhaul_tc::beside_others(&link.name, abilities));
-                    self.all
-                        .push(ShapedInterface::new(link.name, open, abilities));
-                }
-            }
+        let routed = self.routed_links()?;
+        if has_link_limits {
+            self.check_link_limits(routed.as_ref().map_or(self.all.len(), Vec::len))?;
+        }
+
+        if let Some(links) = routed {
+            self.use_links(links)?;
         }
         self.adopt_exemptions();
+        Ok(())
+    }
+
+    /// Returns the links that the settings name, or `None` if the settings do not choose the links.
+    fn routed_links(&self) -> Result<Option<Vec<Link>>, NodeError> {
+        if self.name != ROUTED_INTERFACES {
+            return Ok(None);
+        }
+        let mut links = link::list(&mut Connection::open()?)?;
+        links.retain(|link| self.settings.interfaces.contains(&link.name));
+        Ok(Some(links))
+    }
+
+    /// Clears the interfaces that are not among `links`, and adds the missing ones.
+    fn use_links(&mut self, links: Vec<Link>) -> Result<(), NodeError> {
+        self.all.retain(|interface| !interface.is_unused());
+        for mut dropped in self
+            .all
+            .extract_if(.., |known| links.iter().all(|link| link.name != known.name))
+        {
+            dropped.clear()?;
+        }
+
+        let open = if links.len() == 1 {
+            KernelTc::open
+        } else {
+            KernelTc::open_one_of_several
+        };
+        for link in links {
+            if self.all.iter().all(|known| known.name != link.name) {
+                let abilities = self
+                    .abilities
+                    .clone()
+                    .map(|abilities| longhaul_tc::beside_others(&link.name, abilities));
+                self.all
+                    .push(ShapedInterface::new(link.name, open, abilities));
+            }
+        }
         Ok(())
     }
 
@@ -177,16 +198,20 @@ impl NodeInterfaces {
 
     /// Rejects uplink and downlink limits if there are several interfaces, as the limit would apply
     /// to each interface separately instead of being shared.
-    fn check(&self, row: &Row) -> Result<(), NodeError> {
-        let has_uplink = row
-            .paths
-            .iter()
-            .any(|path| path.impairment.uplink.is_some());
-        if self.name == ALL_INTERFACES && (has_uplink || row.downlink.is_some()) {
+    fn check_link_limits(&self, interfaces: usize) -> Result<(), NodeError> {
+        if self.name == ALL_INTERFACES {
             return Err(NodeError::SharedLink);
         }
-        if self.all.len() > 1 && (has_uplink || row.downlink.is_some()) {
+        if interfaces > 1 {
             return Err(NodeError::SeveralInterfaces);
+        }
+        Ok(())
+    }
+
+    /// Checks that the present interfaces can keep the link limits of `row`.
+    fn check(&self, row: &Row) -> Result<(), NodeError> {
+        if has_link_limits(row) {
+            self.check_link_limits(self.all.len())?;
         }
         Ok(())
     }
@@ -196,8 +221,7 @@ impl NodeInterfaces {
         row: &Row,
         backend: BackendChoice,
     ) -> Result<ApplyOutcome, NodeError> {
-        self.adopt_settings()?;
-        self.check(row)?;
+        self.adopt_settings(has_link_limits(row))?;
         self.each(|interface| interface.apply(row, backend), merge_applied)
     }
 
@@ -267,7 +291,7 @@ impl NodeInterfaces {
         backend: BackendChoice,
     ) -> Result<RowDiff, NodeError> {
         if self.all.iter().all(ShapedInterface::is_unused) {
-            self.adopt_settings()?;
+            self.adopt_settings(false)?;
         }
         self.check(row)?;
         self.each(
@@ -282,13 +306,10 @@ impl NodeInterfaces {
 
     /// Checks a timeline and prepares for its first step.
     pub(super) fn accept(&mut self, order: &ReplayRequest) -> Result<Response, NodeError> {
-        self.adopt_settings()?;
+        let mut steps = order.steps.iter();
+        self.adopt_settings(steps.any(|step| has_link_limits(step.change.row())))?;
         self.rules = order.rules()?;
         self.next_step = None;
-        order
-            .steps
-            .iter()
-            .try_for_each(|step| self.check(step.change.row()))?;
         let (backend, reason, operations) = self.each(
             |interface| interface.accept(order),
             |mut sum, next| {
@@ -307,7 +328,7 @@ impl NodeInterfaces {
     }
 
     pub(super) fn take_up(&mut self, taken: &ReplayResumption) -> Result<(), NodeError> {
-        self.adopt_settings()?;
+        self.adopt_settings(false)?;
         self.rules = taken.order.rules()?;
         self.each(|interface| interface.take_up(taken), |(), ()| ())
     }
@@ -331,6 +352,12 @@ impl ImpairmentSwitcher for NodeInterfaces {
         self.each(ShapedInterface::switch, u64::max)
             .map_err(|error| error.to_string())
     }
+}
+
+/// Returns `true` if a row limits the node's uplink or downlink.
+fn has_link_limits(row: &Row) -> bool {
+    let mut paths = row.paths.iter();
+    row.downlink.is_some() || paths.any(|path| path.impairment.uplink.is_some())
 }
 
 fn merge_applied(
