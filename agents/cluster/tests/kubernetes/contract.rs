@@ -205,7 +205,25 @@ fn timed_rules_end(cluster: &Cluster, subject: &impl Mesh, is_rejecting: impl Fn
 }
 
 #[test]
-fn nodes_and_pods_satisfy_contract() {
+fn nodes_satisfy_contract() {
+    let Some(cluster) = start(3, "services", &[]) else {
+        return;
+    };
+    cluster.install("testbed");
+    cluster.kubectl("label node n1 n2 pool=edge");
+    cluster.wait_for_testbed(3);
+
+    let mut nodes = Nodes(&cluster, TempDir::new().unwrap());
+    contract::check(&mut nodes);
+    sequences::check(&mut nodes, Hold::Detached, &[], 1);
+    timed_rules_end(&cluster, &nodes, || {
+        let rules = cluster.on("n2", "nft list ruleset").stdout;
+        rules.contains("longhaul-reject")
+    });
+}
+
+#[test]
+fn pods_satisfy_contract() {
     let Some(busybox) = longhaul_harness::programs::find_or_skip("busybox") else {
         return;
     };
@@ -214,22 +232,14 @@ fn nodes_and_pods_satisfy_contract() {
     };
     cluster.install("testbed");
     cluster.install("pods");
-    cluster.kubectl("label node n1 n2 pool=edge");
     cluster.wait_for_testbed(3);
     cluster.apply(list(
         [toolbox("eu-0", 1, "eu"), toolbox("us-0", 2, "us")].into_iter(),
     ));
-    let mut nodes = Nodes(&cluster, TempDir::new().unwrap());
-    contract::check(&mut nodes);
-    sequences::check(&mut nodes, Hold::Detached, &[], 1);
-    timed_rules_end(&cluster, &nodes, || {
-        let rules = cluster.on("n2", "nft list ruleset").stdout;
-        rules.contains("longhaul-reject")
-    });
-
     cluster.kubectl("wait --for=condition=Ready --timeout=120s pod/eu-0 pod/us-0");
     cluster
         .kubectl("wait --for=condition=Ready --timeout=120s pods --all --namespace=longhaul-pods");
+
     let folder = TempDir::new().unwrap();
     let matrix = folder.path().join("far.csv");
     let mut pods = Pods(&cluster, folder);
