@@ -329,7 +329,7 @@ pub(super) fn overview(plan: &Plan, trials: &[Trial]) -> String {
     let _ = writeln!(
         text,
         "\n  {}: {}, seed {}",
-        counted(trials.len(), "trial"),
+        counted(plan.count_distinct(trials), "trial"),
         counted(plan.repetitions as usize, "repetition"),
         plan.seed
     );

@@ -187,7 +187,11 @@ fn every_experiment_kind_has_starter_plan() {
         assert_eq!(plan.name, name);
         if plan.testbed.is_simulated() {
             let printed = longhaul("run plan.yaml --output run");
-            assert!(printed.contains("\nmain claim: "), "{printed}");
+            let last = printed.lines().last().unwrap();
+            assert!(
+                last.starts_with("answer: ") && last.contains("; claims: "),
+                "{printed}"
+            );
         }
     }
 }

@@ -108,7 +108,7 @@ fn wrong_options_and_values() {
 ("offline", "`longhaul partition --for 5s`"),
 ("set a b --only db:80 --rtt 5ms", "names a host"),
 ("set a b --except 80 --rate 1mbit", "with --only"),
-        ("verify net.csv --debug", "use -v"),
+        ("verify net.csv --debug", "use -vv"),
         ("verify net.csv --example", "remove one"),
         ("verify net.csv --probes many", "whole number"),
         ("verify net.csv --probes 0", "from 1 to 100000"),

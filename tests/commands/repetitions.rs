@@ -175,7 +175,7 @@ fn resume_adds_a_strategy() {
     folder.write("plan.yaml", &format!("{plan}{added}"));
     let printed = folder.longhaul("run plan.yaml --output run --resume", 0);
     assert!(
-        printed.contains("(18 of 18 trials)") && printed.contains("\n4 trials run"),
+        printed.contains("(12 of 12 trials)") && printed.contains("\n4 trials run"),
         "{printed}"
     );
     folder.run("--output whole");

@@ -287,12 +287,12 @@ fn latency_without_its_unanswered_requests_wins_nothing() {
     let run = Run::new("claims: [{says: fast, metric: p99, of: a, below: b, assume: normal}]\n");
     run.set(0, 0, "p99", &[10.0, 10.1, 10.2, 10.3]);
     run.set(0, 1, "p99", &[50.0, 50.2, 50.1, 50.4]);
+    let printed = run.longhaul("report run --output valid", 0);
+    assert_has(&printed, &["✓ held"]);
+    assert!(!printed.contains("cannot rule out"), "{printed}");
     assert_has(
-        &run.longhaul("report run --output valid", 0),
-        &[
-            "✓ held",
-            "4 trials cannot rule out an outcome that occurs in 53 % of all trials",
-        ],
+        &run.read("valid/report.html"),
+        &["4 trials cannot rule out an outcome that occurs in 53 % of all trials"],
     );
     assert_has(&run.read("valid/tables/claimed.tex"), &["textbf"]);
     run.longhaul("merge run --output before", 0);
@@ -343,7 +343,7 @@ figures: [{x: strategy, y: p99}, {name: asked, x: strategy, y: p99, intervals: t
     );
     run.set(0, 0, "p99", &[40.0, 43.0, 44.0, 47.0]);
     assert_has(
-        &run.longhaul("report run", 0),
+        &run.longhaul("report run -v", 0),
         &["43.5 (40.0–47.0)", "43.5 ± 4.6 ms"],
     );
     for (name, dots, text) in [

@@ -137,7 +137,7 @@ fn generates_reports_for_second_release_runs() {
     }
     for (run, expected) in [
         ("dreams-cost", "16 figures"),
-        ("trade-adaptive", "21 figures"),
+        ("trade-adaptive", "22 figures"),
         ("mesh-crossing", "20 figures"),
     ] {
         let output = longhaul(folder.path(), &format!("report {run} --output paper-{run}"));

@@ -353,7 +353,7 @@ requests:
             .iter()
             .map(|edge| (edge.from, edge.to, edge.request, edge.response))
             .collect();
-        assert_eq!(edges, [(0, 1, 31, 21), (1, 0, 0, 0)]);
+        assert_eq!(edges, [(0, 1, 31, 21), (1, 0, 150, 150)]);
         let none = graph(&format!("calls: []\n{requests}")).unwrap();
         assert!(none.edges.is_empty() && none.requests == derived.requests);
     }

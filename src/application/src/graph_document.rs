@@ -8,6 +8,7 @@ use longhaul_core::sanitize::{OneLine, excerpt};
 use longhaul_core::yaml::{self, Located, OrderedMap, YamlLocation};
 use longhaul_policies::placement::problem::{Edge, MAX_SERVICES};
 
+use super::call_traffic::{CallTraffic, HTTP_HEADER_BYTES};
 use super::call_tree_builder::{CallTreeBuilder, StepDocument};
 use super::mubench;
 use super::request_kind::RequestKind;
@@ -90,13 +91,23 @@ struct CallDocument {
 impl ServiceGraph {
     /// Parses a service graph or a muBench work model. `file` is used in errors.
     pub fn parse(file: &str, bytes: &[u8]) -> Result<Self, GraphError> {
+        Self::parse_with_headers(file, bytes, HTTP_HEADER_BYTES)
+    }
+
+    /// Like [`Self::parse`], but the messages of calls without sizes have `header_bytes`.
+    #[doc(hidden)]
+    pub fn parse_with_headers(
+        file: &str,
+        bytes: &[u8],
+        header_bytes: u64,
+    ) -> Result<Self, GraphError> {
         let with_file = |(location, message): (YamlLocation, String)| GraphError {
             file: file.to_owned(),
             location,
             message,
         };
         if mubench::recognises(bytes) {
-            return mubench::parse(bytes).map_err(with_file);
+            return mubench::parse(bytes, header_bytes).map_err(with_file);
         }
         let document: GraphDocument =
             yaml::parse(bytes).map_err(|error| with_file((error.spot, error.words)))?;
@@ -108,10 +119,13 @@ impl ServiceGraph {
             );
             return Err(with_file((version.spot, message)));
         }
-        Self::from_document(&document).map_err(with_file)
+        Self::from_document(&document, header_bytes).map_err(with_file)
     }
 
-    fn from_document(document: &GraphDocument) -> Result<Self, (YamlLocation, String)> {
+    fn from_document(
+        document: &GraphDocument,
+        header_bytes: u64,
+    ) -> Result<Self, (YamlLocation, String)> {
         let services = &document.services.value;
         if !(1..=MAX_SERVICES).contains(&services.len()) {
             return Err((
@@ -151,7 +165,7 @@ impl ServiceGraph {
                     "the graph has no traffic between services; add `calls`, or `requests`";
                 return Err((document.services.spot, message.to_owned()));
             }
-            None => derive_edges(&requests),
+            None => derive_edges(&requests, header_bytes),
         };
         Ok(Self {
             services: services.collect(),
@@ -192,25 +206,31 @@ fn edge(
 
 /// Returns the traffic of one request of each kind. Self-calls are omitted, since they do not use
 /// the network.
-fn derive_edges(requests: &[RequestKind]) -> Vec<Edge> {
-    let mut sums: BTreeMap<(usize, usize), (u64, u64)> = BTreeMap::new();
+fn derive_edges(requests: &[RequestKind], header_bytes: u64) -> Vec<Edge> {
+    let mut sums: BTreeMap<(usize, usize), CallTraffic> = BTreeMap::new();
     for kind in requests {
         for call in &kind.calls {
             for inner in call.steps.iter().flatten() {
                 let inner = &kind.calls[*inner];
-                let (request, response) = sums.entry((call.to, inner.to)).or_default();
-                *request += u64::from(inner.request_bytes);
-                *response += u64::from(inner.response_bytes);
+                let traffic = sums.entry((call.to, inner.to)).or_default();
+                traffic.calls += 1;
+                traffic.request += u64::from(inner.request_bytes);
+                traffic.response += u64::from(inner.response_bytes);
             }
         }
     }
+
     sums.into_iter()
         .filter(|((from, to), _)| from != to)
-        .map(|((from, to), (request, response))| Edge {
-            from,
-            to,
-            request,
-            response,
+        .map(|((from, to), traffic)| {
+            let (request, response) =
+                traffic.bytes(traffic.is_without_sizes().then_some(header_bytes));
+            Edge {
+                from,
+                to,
+                request,
+                response,
+            }
         })
         .collect()
 }
@@ -219,6 +239,17 @@ fn derive_edges(requests: &[RequestKind]) -> Vec<Edge> {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+
+    #[test]
+    fn calls_without_sizes_count_their_headers() {
+        let text = "apiVersion: longhaul/v1
+services: [{name: a, cpu: 1, memory: 1}, {name: b, cpu: 1, memory: 1}, {name: c, cpu: 1, memory: 1}]
+requests: {get: {to: a, then: [{to: b, times: 3}, {to: c, responseBytes: 900}]}}
+";
+        let graph = ServiceGraph::parse("g.yaml", text.as_bytes()).unwrap();
+        let sizes = graph.edges.iter().map(|edge| (edge.request, edge.response));
+        assert_eq!(sizes.collect::<Vec<_>>(), [(450, 450), (0, 900)]);
+    }
 
     #[test]
     fn invalid_graphs_report_position() {

@@ -16,12 +16,15 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod call_traffic;
 mod call_tree_builder;
 mod graph_document;
 mod mubench;
 mod request_kind;
 mod service_graph;
 
+#[doc(hidden)]
+pub use call_traffic::{CallTraffic, HTTP_HEADER_BYTES};
 pub use graph_document::GraphError;
 pub use request_kind::{RequestKind, ServiceCall};
 pub use service_graph::{GraphService, KILOBYTE, ServiceGraph};

@@ -38,6 +38,17 @@ impl MetricValidity {
     }
 }
 
+/// The events that can give a metric a bad value, such as the migrations that can be lost. A claim
+/// on the metric is unclear without any of them.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Occasions {
+    /// The metrics of which at least one is positive if there was such an event.
+    pub metrics: &'static [&'static str],
+    /// The name of the event, in the singular.
+    pub noun: &'static str,
+}
+
 /// A condition without which a value is too good to be compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Requirement {

@@ -16,6 +16,7 @@ pub mod chains;
 pub mod compat;
 pub mod domains;
 mod drawn_order;
+mod latency_distribution;
 mod node_capacities;
 pub mod placement;
 pub mod programs;

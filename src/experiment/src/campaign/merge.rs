@@ -172,7 +172,11 @@ fn draws_differ(one: &RunDescription, other: &RunDescription) -> bool {
     let [first, second] = draws.map(DrawDefault::from_draws);
     let orders = draws.map(|draws| draws.is_some_and(NodeDraws::vary_order));
     let victims = draws.map(|draws| draws.and_then(|draws| draws.victims));
-    let moves = draws.map(|draws| draws.is_some_and(|draws| draws.revised_moves));
+    let moves = draws.map(|draws| {
+        draws.map_or((false, false), |draws| {
+            (draws.revised_moves, draws.revised_placers)
+        })
+    });
     let has_packets = !TestbedKind::named(&one.testbed).is_some_and(TestbedKind::is_simulated);
     let has_matrix_events = one.points.iter().any(|point| !point.later.is_empty());
     // The digests already cover the draws of nodes.

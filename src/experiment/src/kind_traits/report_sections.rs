@@ -1,7 +1,8 @@
 //! The part that a kind of experiment has in a report: [`KindReportSections`], and the
 //! [`FigureInput`] from which it draws its figures.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Map, Value};
 
 use super::trial_results::{TrialRecord, TrialTables, cells};
-use crate::metric_validity::MetricValidity;
+use crate::metric_validity::{MetricValidity, Occasions};
 use crate::plural::counted;
 use crate::result_table::ResultTable;
 use crate::trial_outcome::PerRequestMetrics;
@@ -60,6 +61,36 @@ impl<'a> FigureInput<'a> {
 
     pub fn on_first(self, strategy: usize) -> impl Iterator<Item = &'a TrialTables> {
         self.on(0, strategy)
+    }
+
+    /// Returns the first of the repetitions on a topology that the most strategies have finished.
+    fn shown_repetition(self, topology: usize) -> u32 {
+        let mut counts: BTreeMap<u32, usize> = BTreeMap::new();
+        for trial in self.trials {
+            if trial.record.topology == topology {
+                *counts.entry(trial.record.repetition).or_default() += 1;
+            }
+        }
+        let most = counts.into_iter().min_by_key(|(_, count)| Reverse(*count));
+        most.map_or(0, |(repetition, _)| repetition)
+    }
+
+    /// Returns a strategy's trial for a figure of single nodes, instances or requests, which differ
+    /// between repetitions. The trials of all strategies are from the same repetition.
+    #[doc(hidden)]
+    pub fn shown_trial(self, topology: usize, strategy: usize) -> Option<&'a TrialTables> {
+        let repetition = self.shown_repetition(topology);
+        self.on(topology, strategy)
+            .find(|trial| trial.record.repetition == repetition)
+    }
+
+    /// Returns subtitle lines that name the trials of [`Self::shown_trial`].
+    #[doc(hidden)]
+    pub fn shown_trial_subtitle(self, topology: usize) -> Vec<String> {
+        let mut subtitle = self.subtitle_for(topology);
+        let repetition = self.shown_repetition(topology);
+        subtitle[1] = format!("one trial per strategy: p0-t{topology}-r{repetition}");
+        subtitle
     }
 
     /// Returns the index and name of each strategy.
@@ -147,6 +178,12 @@ pub trait KindReportSections: Debug + Send + Sync {
     /// Returns the conditions under which a metric's value means something.
     fn validity(&self, _metric: &str) -> MetricValidity {
         MetricValidity::ALWAYS
+    }
+
+    /// Returns the events without which no claim on a metric could be violated.
+    #[doc(hidden)]
+    fn occasions(&self, _metric: &str) -> Option<Occasions> {
+        None
     }
 
     /// Returns the metrics per request kind, if trials have them.

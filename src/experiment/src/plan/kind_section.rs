@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
+use super::Strategy;
 use super::delay_adjustments::adjusted;
 use super::document::{FIELDS, PlanDocument, REQUIRED, TIMELINE};
 use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, joined};
@@ -19,6 +20,10 @@ use longhaul_core::units::{Moment, Span};
 use longhaul_core::yaml::{self, Located, MAX_ERRORS, OrderedMap, YamlLocation};
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::PathRule;
+use longhaul_policies::parameters::Value;
+
+/// The parameter with which a placer also places the running services.
+pub(crate) const ANEW: &str = "anew";
 
 /// The input from which an experiment kind builds its scenario.
 #[derive(Clone, Copy)]
@@ -40,6 +45,8 @@ pub struct ScenarioInput<'a> {
     pub(crate) drawn: &'a RefCell<BTreeSet<NodeDraw>>,
     pub(crate) warnings: &'a RefCell<BTreeSet<String>>,
     pub(crate) has_revised_moves: &'a Cell<bool>,
+    pub(crate) has_revised_placers: &'a Cell<bool>,
+    pub(crate) strategies: &'a [Option<Strategy>],
     pub(crate) event_labels: &'a RefCell<Vec<(Moment, String)>>,
     /// The simulator, if trials are simulated, possibly in addition to a testbed.
     pub(crate) simulator: Option<Simulator>,
@@ -67,7 +74,7 @@ impl ScenarioInput<'_> {
     /// keep the victims that are down already.
     #[doc(hidden)]
     pub fn draws_running_victims(&self) -> bool {
-        let may_draw = self.draw_default == DrawDefault::EachRepetition;
+        let may_draw = self.draw_default.has_revised_moves();
         if may_draw {
             self.draws(NodeDraw::Victims);
         }
@@ -80,8 +87,40 @@ impl ScenarioInput<'_> {
     #[doc(hidden)]
     pub fn has_revised_moves(&self) -> bool {
         self.has_revised_moves
-            .set(self.draw_default == DrawDefault::EachRepetition);
+            .set(self.draw_default.has_revised_moves());
         self.has_revised_moves.get()
+    }
+
+    /// Declares that trials run placers. Returns `false` for a stored run that must keep the rules
+    /// of 0.7.0: `anew` is false by default, calls without sizes cost nothing in a placement, and
+    /// the trigger ignores timeouts.
+    #[doc(hidden)]
+    pub fn has_revised_placers(&self) -> bool {
+        self.has_revised_placers
+            .set(self.draw_default.has_revised_placers());
+        self.has_revised_placers.get()
+    }
+
+    /// Warns of each strategy that places only new services, in a scenario that has none.
+    #[doc(hidden)]
+    pub fn warn_of_idle_placers(&self) {
+        let (cause, remedy) = if self.draw_default.has_revised_placers() {
+            ("", "remove that parameter")
+        } else {
+            (
+                ", the default of the version that began this run",
+                "run the original plan",
+            )
+        };
+        for strategy in self.strategies.iter().flatten() {
+            let mut parameters = strategy.parameters.iter();
+            if parameters.any(|parameter| parameter == (ANEW, Value::Flag(false))) {
+                self.warn(&format!(
+                    "{} places nothing, as no service is new and `{ANEW}` is false{cause}; {remedy}",
+                    excerpt(&strategy.name)
+                ));
+            }
+        }
     }
 
     /// Names the events at this time in the report.

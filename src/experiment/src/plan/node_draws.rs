@@ -3,7 +3,7 @@
 //! Versions up to 0.4.0 drew them once per topology, so that the seed alone could change a verdict.
 //! Their runs keep those draws when they are resumed or repeated. Runs up to 0.5.0 likewise keep
 //! drawing loss for whole segments, and the listed order of services and nodes. Runs up to 0.6.0
-//! keep their rules for moves.
+//! keep their rules for moves, and runs up to 0.7.0 those for placers.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,9 @@ use serde::{Deserialize, Serialize};
 pub enum DrawDefault {
     #[default]
     EachRepetition,
-    /// Like [`Self::EachRepetition`], with the rules for moves of 0.6.0.
+    /// Like [`Self::EachRepetition`], with the rules for placers of 0.7.0.
+    EarlierPlacers,
+    /// Like [`Self::EarlierPlacers`], with the rules for moves of 0.6.0.
     EarlierMoves,
     /// Nodes for each repetition, but schedulers get services and nodes in the listed order, and
     /// faults may hit programs that are down.
@@ -30,8 +32,9 @@ impl DrawDefault {
     pub(crate) fn from_draws(draws: Option<&NodeDraws>) -> Self {
         match draws {
             None => Self::Once,
+            Some(draws) if draws.revised_placers => Self::EachRepetition,
             Some(draws) if draws.revised_moves || draws.victims == Some(VictimDraw::Running) => {
-                Self::EachRepetition
+                Self::EarlierPlacers
             }
             Some(draws) if draws.order => Self::EarlierMoves,
             Some(draws) if draws.per_packet => Self::ListedOrder,
@@ -49,7 +52,15 @@ impl DrawDefault {
     }
 
     pub(crate) fn includes_order(self) -> bool {
-        matches!(self, Self::EachRepetition | Self::EarlierMoves)
+        self.has_revised_moves() || self == Self::EarlierMoves
+    }
+
+    pub(crate) fn has_revised_moves(self) -> bool {
+        self.has_revised_placers() || self == Self::EarlierPlacers
+    }
+
+    pub(crate) fn has_revised_placers(self) -> bool {
+        self == Self::EachRepetition
     }
 }
 
@@ -103,6 +114,13 @@ pub struct NodeDraws {
         skip_serializing_if = "std::ops::Not::not"
     )]
     pub(crate) revised_moves: bool,
+    /// True if trials run placers, by the rules since 0.8.0.
+    #[serde(
+        default,
+        rename = "revisedPlacers",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub(crate) revised_placers: bool,
 }
 
 impl NodeDraws {

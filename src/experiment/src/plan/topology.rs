@@ -1,11 +1,13 @@
 //! Builds a plan's topologies from a file or a generator, and scales their delays.
 
+use std::collections::BTreeSet;
+
 use longhaul_core::file_kind::FileKind;
 use longhaul_core::topology::{NameError, NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Rtt};
 use longhaul_core::yaml::{self, FromStrValue, Located, YamlLocation};
-use longhaul_formats::ReadOptions;
 use longhaul_formats::generate::{Cities, Random, Regions, parse_cities};
+use longhaul_formats::{ReadError, ReadOptions};
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::is_impairment_file;
 use longhaul_network::intended::{self, IntendedNetwork, PathRule, TcpSettings};
@@ -96,16 +98,48 @@ pub(crate) fn topology(
         intended = intended.with_tcp(tcp.value.clone());
     }
     let matrix = intended.matrix().clone();
+    let mut regions = intended.regions().clone();
+    if document.each.is_some() {
+        add_copies(&mut regions, matrix.names());
+    }
+
     Ok(Topology {
         name,
         matrix,
-        regions: intended.regions().clone(),
+        regions,
         impaired: (intended.beyond_delay().is_some()
             || intended.has_whole_segments()
             || intended.mtu().is_some()
             || !intended.tcp().is_empty())
         .then_some(intended),
     })
+}
+
+/// Adds a region for the copies that `each` has made of a node.
+fn add_copies(regions: &mut intended::Regions, names: &[NodeName]) {
+    let originals: Vec<_> = names
+        .iter()
+        .map(|name| name.as_str().rsplit_once('-').map(|(original, _)| original))
+        .collect();
+    for original in originals.iter().flatten().collect::<BTreeSet<_>>() {
+        let members = originals.iter().map(|other| *other == Some(*original));
+        regions.add(original, members.collect());
+    }
+}
+
+/// Adapts the advice on a matrix of round trips to plans, which have no option to split them.
+fn matrix_error(error: ReadError, location: YamlLocation) -> PlanError {
+    const OPTION: &str = "add `--split-rtt halves`";
+    let message = error.to_string();
+    if !message.contains(OPTION) {
+        return error.into();
+    }
+    let remedy = "convert it with `longhaul matrix convert --split-rtt halves`";
+    (
+        location,
+        PlanErrorKind::Form(message.replace(OPTION, remedy)),
+    )
+        .into()
 }
 
 impl TopologyDocument {
@@ -224,9 +258,10 @@ fn source(document: &TopologyDocument, read: PlanFileReader) -> Result<DelayMatr
         return Ok(recording.start);
     }
     let seed = document.seed.as_ref().map_or(0, |at| at.value);
-    let (generated, location) = if let Some(Located { value: file, .. }) = &document.matrix {
+    let (generated, location) = if let Some(Located { value: file, spot }) = &document.matrix {
         let name = file.display().to_string();
-        let matrix = longhaul_formats::parse(&name, &read(file)?, ReadOptions::default())?;
+        let matrix = longhaul_formats::parse(&name, &read(file)?, ReadOptions::default())
+            .map_err(|error| matrix_error(error, *spot))?;
         return match &document.each {
             Some(each) => {
                 let mut copies = multiplied(&matrix, each)?;

@@ -61,7 +61,7 @@ pub(super) fn summary(
     if main_claim(judged).is_some() && results.description.points.len() == 1 {
         return None;
     }
-    main.extremes()
+    main.ranking()
 }
 
 /// Builds the page's first section. `notices` are shown before the answer.
@@ -77,7 +77,9 @@ pub(super) fn section(
         .chain(notices)
         .map(Block::Notice)
         .collect();
-    let values = summary(results, main, judged).map(|text| capital(&text));
+    let values = main.ranking();
+    blocks.extend(values.map(|text| Block::Heading(capital(&text))));
+
     let mut others: Vec<&JudgedClaim> = judged.iter().collect();
     if let Some(index) = main_claim(judged) {
         let claim = others.remove(index);
@@ -87,20 +89,13 @@ pub(super) fn section(
             blocks.push(Block::Text(format!("Paper: {reported}")));
         }
         blocks.extend(observed(claim));
-        blocks.extend(values.map(Block::Text));
-    } else if let Some(values) = values {
-        blocks.push(Block::Heading(values));
     } else if blocks.is_empty() {
-        let passed = counted(results.records.len(), "trial");
+        let passed = counted(results.distinct_passed(), "trial");
         blocks.push(Block::Heading(format!("{passed} passed")));
     }
+
     blocks.extend(caution(&main.caveats(), "in the tables"));
-    let noted = results.records.iter().flat_map(|record| &record.caveats);
-    let caveats: Vec<String> = occurrences(noted.map(String::as_str))
-        .into_iter()
-        .map(|(caveat, count)| format!("{caveat} ({})", counted(count, "trial")))
-        .collect();
-    blocks.extend(caution(&caveats, "under “Caveats”"));
+    blocks.extend(caution(&results.trial_caveats(), "under “Caveats”"));
     blocks.extend(results.busy_caveat(&main.metrics).map(Block::Notice));
     blocks.extend(other_claims(others));
     let mut tables = main.tables().into_iter().map(Block::Table);
@@ -215,42 +210,23 @@ fn other_claims(mut claims: Vec<&JudgedClaim>) -> Vec<Block> {
     blocks
 }
 
-/// Returns the lines that end the terminal's output: the main claim's result, or else the values.
-pub(super) fn closing_lines(
+/// Returns the line that ends the terminal's output: the main metric's values, and the number of
+/// claims with each verdict.
+pub(super) fn closing_line(
     results: &RunResults,
     main: &MainResults,
     judged: &[JudgedClaim],
-) -> Vec<String> {
+) -> Option<String> {
     let label = if progress(results).is_some() {
         "answer so far"
     } else {
         "answer"
     };
-    let Some(index) = main_claim(judged) else {
-        return Vec::from_iter(
-            main.extremes()
-                .map(|values| format!("{label}: {}", OneLine(values))),
-        );
-    };
 
-    let mut others: Vec<&JudgedClaim> = judged.iter().collect();
-    let claim = others.remove(index);
-    let mut parts = vec![claim.verdict.word().to_owned()];
-    // Other verdicts are listed with their evidence, which can be long.
-    if claim.verdict.confirms() {
-        parts.push(OneLine(&claim.seen).to_string());
-    }
-    parts.extend(claim.needs.iter().map(|needs| format!("needs {needs}")));
-    if !others.is_empty() {
-        parts.push(format!("other claims: {}", verdict_counts(&others)));
-    }
-
-    let mut lines = vec![format!("main claim: {}", OneLine(&claim.expected))];
-    if let Some(reported) = &claim.reported {
-        lines.push(format!("paper: {}", OneLine(reported)));
-    }
-    lines.push(format!("{label}: {}", parts.join("; ")));
-    lines
+    let claims: Vec<&JudgedClaim> = judged.iter().collect();
+    let counts = (!claims.is_empty()).then(|| format!("claims: {}", verdict_counts(&claims)));
+    let parts: Vec<String> = main.ranking().into_iter().chain(counts).collect();
+    (!parts.is_empty()).then(|| format!("{label}: {}", OneLine(parts.join("; "))))
 }
 
 /// Returns lines that set the main claim beside its result, if it is from a publication. They also

@@ -1,11 +1,12 @@
 //! The caveats of a report.
 
+use super::main_results::MainResults;
 use super::results::RunResults;
+use super::verdict::{JudgedClaim, sample_caveat};
 use crate::plan::TestbedKind;
-use crate::plural::counted;
 use crate::run::RunDescription;
 
-pub(super) fn caveats(results: &RunResults) -> Vec<String> {
+pub(super) fn caveats(results: &RunResults, judged: &[JudgedClaim]) -> Vec<String> {
     let description = results.description;
     let testbed = TestbedKind::named(&description.testbed);
     let mut points: Vec<String> = Vec::new();
@@ -13,7 +14,7 @@ pub(super) fn caveats(results: &RunResults) -> Vec<String> {
         points.push(format!("The run is not finished: {text}."));
     }
     points.extend(left_out(results));
-    points.extend(results.busy_caveat(&description.metrics));
+    points.extend(results.busy_caveat(&MainResults::new(results).metrics));
     let written = results.written();
     if let Some(caveat) = written.facts.report().caveat() {
         points.push(caveat.to_owned());
@@ -59,6 +60,7 @@ pub(super) fn caveats(results: &RunResults) -> Vec<String> {
          topology or the distribution of service times.",
         results.interval_words()
     ));
+    points.extend(sample_caveat(results, judged).map(|text| format!("{text}.")));
     if description.points.len() == 1 {
         let text = "Nothing was varied: the plan has no sweep, so the results may hold only for these settings.";
         points.push(text.to_owned());
@@ -77,9 +79,9 @@ pub(super) fn progress(results: &RunResults) -> Option<String> {
     if failed > 0 && done < planned {
         return Some(format!(
             "{} of {} passed, and {} did not; all numbers are based on those that passed",
-            results.records.len(),
-            counted(planned, "trial"),
-            results.metadata.failed.len()
+            results.distinct_passed(),
+            results.planned_in_words(),
+            results.count_distinct(results.metadata.failed.iter().copied())
         ));
     }
     // The plan of a shrunk failure selects only that trial. If the command line has asked for
@@ -93,8 +95,8 @@ pub(super) fn progress(results: &RunResults) -> Option<String> {
             .any(|id| Some(&id.to_string()) == selected);
     (done < planned && !is_whole_part && !is_single_failure).then(|| {
         format!(
-            "{done} of {} finished; all numbers are based on those",
-            counted(planned, "trial")
+            "{} finished; all numbers are based on those",
+            results.done_of_planned()
         )
     })
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use super::answer::finding_lines;
 use super::results::RunResults;
-use super::verdict::sample_caveat;
 use super::{JudgedClaim, Verdict};
 use crate::plural::counted;
 use longhaul_core::sanitize::OneLine;
@@ -26,9 +25,15 @@ pub(super) fn full(claim: &JudgedClaim) -> String {
     lines.join("\n")
 }
 
-/// Formats a claim in one line, followed by the explanation if it does not hold.
+/// Formats a claim in one line, followed by the explanation if it does not hold. One that holds
+/// shows the observation beside a published result, or if a point of the sweep leaves doubt.
 pub(super) fn brief(claim: &JudgedClaim) -> String {
     let mut lines = vec![headline(claim)];
+    lines.extend(claim.reported.iter().map(|text| field("paper:", text)));
+    let has_doubt = claim.points.iter().any(|point| !point.verdict.confirms());
+    if claim.verdict.confirms() && (claim.reported.is_some() || has_doubt) {
+        lines.push(field("observed:", &claim.seen));
+    }
     if !claim.verdict.confirms() && claim.verdict != Verdict::NotTestable {
         lines.extend(evidence(claim));
         lines.extend(claim.needs.iter().map(|text| field("needs:", text)));
@@ -40,19 +45,14 @@ pub(super) fn brief(claim: &JudgedClaim) -> String {
 
 /// States the conditions that [`brief`] leaves out, once for all claims.
 pub(super) fn limits(results: &RunResults, judged: &[JudgedClaim]) -> Vec<String> {
-    let mut sample = Vec::from_iter(sample_caveat(results, judged));
+    let mut notes = Vec::new();
     let assumptions: BTreeSet<_> = judged.iter().flat_map(|claim| &claim.assumes).collect();
     if !assumptions.is_empty() {
         let names: Vec<_> = assumptions
             .iter()
             .map(|assumption| assumption.name())
             .collect();
-        sample.push(format!("verdicts assume {}", names.join(", ")));
-    }
-
-    let mut notes = Vec::new();
-    if !sample.is_empty() {
-        notes.push(sample.join("; "));
+        notes.push(format!("verdicts assume {}", names.join(", ")));
     }
     if results.metadata.metadata.look > 0 {
         notes.push(format!(

@@ -94,7 +94,7 @@ fn explanation(results: &RunResults) -> String {
     let swept = if results.description.points.len() > 1 {
         " Claims that name no point of the sweep are judged with the plan's unswept values. If \
          such a claim held with those but not at some point of the sweep, its verdict is \
-         “depends”. Points that disagree or are unclear are named beside it."
+         “depends”. Points that disagree or are unclear are counted beside it, and listed in verdicts.json."
     } else {
         ""
     };

@@ -1,5 +1,7 @@
 //! The values of a run's main metrics for every sweep point, topology and strategy.
 
+mod ranking;
+
 use crate::plural::counted;
 use crate::run::MetricDescription;
 use longhaul_report::page::{Cell, CellStyle, PageTable};
@@ -30,6 +32,8 @@ struct Observation {
     mean: Option<f64>,
     /// The reason why the mean is invalid or incomplete.
     caveat: Option<String>,
+    /// False if the mean is invalid, or leaves out trials.
+    is_whole: bool,
     text: String,
 }
 
@@ -105,7 +109,9 @@ impl<'a> MainResults<'a> {
                 let values =
                     topology.map_or_else(|| values.clone(), |topology| values.on(topology));
                 let counts = results.counts(point, index, &metric.name, topology);
-                let caveat = match results.omitted(point, index, &metric.name, topology) {
+                let omitted = results.omitted(point, index, &metric.name, topology);
+                let is_whole = omitted.is_none();
+                let caveat = match omitted {
                     Some(omitted) => Some(counts.with_exclusions(omitted)),
                     None => counts.exclusions(),
                 };
@@ -113,6 +119,7 @@ impl<'a> MainResults<'a> {
                     labels,
                     mean: values.estimate().map(|estimate| estimate.mean),
                     caveat,
+                    is_whole,
                     text: results.shown(point, index, metric, topology),
                 });
             }
@@ -124,7 +131,7 @@ impl<'a> MainResults<'a> {
     pub(super) fn legend(&self) -> String {
         let point = self.results.written();
         let pooled = point.topologies.len() / point.shown_topologies().len();
-        let sample = interval_words(pooled, self.results.description.repetitions);
+        let sample = interval_words(pooled, self.results.repetitions());
         format!("mean (minimum–maximum) over {sample}")
     }
 
@@ -201,7 +208,7 @@ impl<'a> MainResults<'a> {
     }
 
     /// States the lowest and the highest mean of the first metric.
-    pub(super) fn extremes(&self) -> Option<String> {
+    fn extremes(&self) -> Option<String> {
         let metric = self.metrics.first()?;
         let observations = self.observations(metric);
         let mut means: Vec<(f64, String)> = observations

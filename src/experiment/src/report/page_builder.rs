@@ -75,7 +75,10 @@ pub(super) fn page(input: &PageInput) -> Page {
     }
     sections.extend(outcome(input));
     sections.push(section("Delays", delay_heat_maps::blocks(input.delays)));
-    sections.push(section("Caveats", vec![Block::List(caveats(results))]));
+    sections.push(section(
+        "Caveats",
+        vec![Block::List(caveats(results, input.judged))],
+    ));
     sections.push(repeat(input));
     Page {
         title: description.name.clone(),

@@ -175,6 +175,12 @@ impl RunResults<'_> {
             .filter(move |record| record.strategy == strategy)
     }
 
+    /// Returns `true` if a trial ran on the named topology, or if none is named.
+    pub(super) fn is_on(&self, record: &TrialRecord, topology: Option<&str>) -> bool {
+        let point = &self.description.points[record.point];
+        topology.is_none_or(|name| point.topology(name) == Some(record.topology))
+    }
+
     /// Returns the swept values of a sweep point. The plan as written has values only if no sweep
     /// point duplicates it, so that no trial counts twice.
     pub(super) fn values(&self, point: usize) -> &[(String, String)] {
@@ -318,6 +324,35 @@ impl RunResults<'_> {
         self.records.len() + self.final_failures().len()
     }
 
+    /// Returns the number of `ids` that are trials of their own. A sweep point that repeats the
+    /// plan as written has only copies, which no count for the user includes.
+    pub(super) fn count_distinct(&self, ids: impl IntoIterator<Item = TrialId>) -> usize {
+        let ids = ids
+            .into_iter()
+            .map(|id| self.metadata.metadata.original(id));
+        ids.collect::<BTreeSet<_>>().len()
+    }
+
+    /// Returns the number of distinct trials that have passed.
+    pub(super) fn distinct_passed(&self) -> usize {
+        self.count_distinct(self.records.iter().map(TrialRecord::trial_id))
+    }
+
+    /// Describes how many distinct trials have a result, as in `3 of 4 trials`.
+    pub(super) fn done_of_planned(&self) -> String {
+        let failed = self.count_distinct(self.final_failures().iter().copied());
+        format!(
+            "{} of {}",
+            self.distinct_passed() + failed,
+            self.planned_in_words()
+        )
+    }
+
+    /// Describes how many distinct trials the plan has, as in `4 trials`.
+    pub(super) fn planned_in_words(&self) -> String {
+        counted(self.count_distinct(self.description.trial_ids()), "trial")
+    }
+
     /// Returns the number of planned trials.
     pub fn planned(&self) -> usize {
         self.description
@@ -345,11 +380,23 @@ impl RunResults<'_> {
     }
 
     /// Returns each distinct caveat with the number of trials that have it.
-    pub(super) fn caveats(&self) -> impl Iterator<Item = String> {
-        let caveats = self.records.iter().flat_map(|record| &record.caveats);
+    pub(super) fn trial_caveats(&self) -> Vec<String> {
+        let mut seen = BTreeSet::new();
+        let caveats = self
+            .records
+            .iter()
+            .filter(|record| seen.insert(self.metadata.metadata.original(record.trial_id())))
+            .flat_map(|record| &record.caveats);
         occurrences(caveats.map(String::as_str))
             .into_iter()
             .map(|(caveat, count)| format!("{caveat} ({})", counted(count, "trial")))
+            .collect()
+    }
+
+    /// Returns the caveats of the trials and the notes on the whole run.
+    pub(super) fn caveats(&self) -> impl Iterator<Item = String> {
+        self.trial_caveats()
+            .into_iter()
             .chain(self.metadata.metadata.notes.iter().cloned())
             .chain(self.loss_notes())
             .chain(self.idle_axes())
@@ -397,6 +444,14 @@ impl RunResults<'_> {
             .collect()
     }
 
+    /// Returns the number of repetitions that have begun.
+    pub(super) fn repetitions(&self) -> u32 {
+        let failed = self.metadata.failed.iter().map(|id| id.repetition);
+        let passed = self.records.iter().map(|record| record.repetition);
+        let begun: BTreeSet<u32> = passed.chain(failed).collect();
+        u32::try_from(begun.len()).unwrap_or(u32::MAX)
+    }
+
     /// Describes the sample on which confidence intervals are based.
     pub fn interval_words(&self) -> String {
         self.interval_words_for(self.written().topologies.len())
@@ -404,7 +459,7 @@ impl RunResults<'_> {
 
     /// Describes the sample on which a confidence interval over this many topologies is based.
     pub(super) fn interval_words_for(&self, topologies: usize) -> String {
-        let text = interval_words(topologies, self.description.repetitions);
+        let text = interval_words(topologies, self.repetitions());
         match self.metadata.metadata.look {
             0 => text,
             look => format!("{text}, widened for interim check {look} of --until-decided"),

@@ -34,7 +34,7 @@ pub struct TerminalSummary {
     after: String,
     /// The lines below the tables of the brief form.
     brief: Vec<Message>,
-    pub(super) answer: Vec<String>,
+    pub(super) answer: Option<String>,
 }
 
 #[derive(Debug)]
@@ -192,13 +192,8 @@ impl TerminalTable {
 pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary {
     // Writing to a string cannot fail.
     let mut text = String::new();
-    let done = results.done();
     let name = OneLine(&results.description.name);
-    let _ = writeln!(
-        text,
-        "{name} ({done} of {})",
-        counted(results.planned(), "trial")
-    );
+    let _ = writeln!(text, "{name} ({})", results.done_of_planned());
     if let Some(phrase) = versions(results) {
         let _ = writeln!(text, "trials run by {}", OneLine(phrase));
     }
@@ -283,7 +278,7 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
         tables,
         after: text,
         brief,
-        answer: answer::closing_lines(results, &main, judged),
+        answer: answer::closing_line(results, &main, judged),
     }
 }
 
@@ -313,7 +308,7 @@ impl super::Report {
         self.summary.brief(columns)
     }
 
-    /// Returns the lines that answer the plan's question.
+    /// Returns the line that answers the plan's question.
     #[doc(hidden)]
     pub fn answer(&self) -> Vec<Message> {
         self.summary.answer.iter().map(Message::verdict).collect()
@@ -337,7 +332,7 @@ mod tests {
             claims: String::new(),
             failures: Vec::new(),
             brief: Vec::new(),
-            answer: Vec::new(),
+            answer: None,
             tables: vec![TerminalTable { rows }],
             after: "\nafter\n".to_owned(),
         };

@@ -299,12 +299,12 @@ impl RunResults<'_> {
                     .push(metric);
             }
         }
-        let retried = self.metadata.retried.len();
+        let retried = self.count_distinct(self.metadata.retried.iter().copied());
         let repaired = (retried > 0).then(|| {
             format!(
                 "{retried} of {} failed in an earlier attempt, and count with their later \
                  result; earlier-failure.txt in each trial's folder has the reason",
-                counted(self.planned(), "trial")
+                self.planned_in_words()
             )
         });
         groups

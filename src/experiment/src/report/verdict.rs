@@ -7,6 +7,7 @@ mod compare;
 mod expectation_text;
 mod invariant;
 pub(super) mod judgement;
+mod occasions;
 
 use std::collections::BTreeSet;
 
@@ -48,7 +49,7 @@ pub struct JudgedClaim {
     /// that is above 5 %.
     #[serde(rename = "mayMiss")]
     pub may_miss: Option<f64>,
-    /// The trials' caveats about the metric, and [`Self::may_miss`] as a sentence.
+    /// The trials' caveats about the metric.
     #[serde(skip)]
     pub(crate) caution: Option<String>,
     /// The result at each sweep point at which the claim was judged.
@@ -96,11 +97,10 @@ pub fn verdicts(results: &RunResults) -> Vec<JudgedClaim> {
         .claims
         .iter()
         .map(|claim| {
-            let judged = judge(claim, results);
-            JudgedClaim {
-                needs: needs(claim, &judged, results),
-                ..judged
-            }
+            let mut judged = judge(claim, results);
+            judged.needs = needs(claim, &judged, results);
+            occasions::require(claim, results, &mut judged);
+            judged
         })
         .collect()
 }
@@ -161,12 +161,10 @@ pub(super) fn judge(claim: &Claim, results: &RunResults) -> JudgedClaim {
     if is_inferred && topologies < MIN_TOPOLOGIES && results.description.has_fixed_draws() {
         assumes.insert(DistributionAssumption::TypicalDraw);
     }
-    let (may_miss, caution) = may_miss(topologies, results.description.repetitions)
+    let may_miss = may_miss(topologies, results.description.repetitions)
         .filter(|_| is_inferred && claim.assume != Some(DistributionAssumption::Deterministic))
-        .unzip();
-    let mut cautions =
-        metric.map_or_else(Vec::new, |metric| metric_caveats(claim, metric, results));
-    cautions.extend(caution);
+        .map(|(share, _)| share);
+    let cautions = metric.map_or_else(Vec::new, |metric| metric_caveats(claim, metric, results));
     JudgedClaim {
         may_miss,
         caution: (!cautions.is_empty()).then(|| cautions.join("; ")),
@@ -197,10 +195,7 @@ fn metric_caveats(claim: &Claim, metric: &MetricDescription, results: &RunResult
         .filter(|record| !record.caveats.is_empty() && points.contains(&record.point))
         .filter(|record| {
             let point = &results.description.points[record.point];
-            claim
-                .topology
-                .as_ref()
-                .is_none_or(|name| point.topology(name) == Some(record.topology))
+            results.is_on(record, claim.topology.as_deref())
                 && point
                     .strategies
                     .get(record.strategy)
@@ -304,8 +299,8 @@ fn needs(claim: &Claim, judged: &JudgedClaim, results: &RunResults) -> Option<St
     }
     let metric = results.metric(claim.expectation.metric()?)?;
     let method = method(claim, metric, results);
-    let decides =
-        |method, growth| find(claim, metric, results, method, growth).verdict != Verdict::Unclear;
+    let predict = |method, growth| find(claim, metric, results, method, growth).verdict;
+    let decides = |method, growth| predict(method, growth) != Verdict::Unclear;
     let topologies = topologies(claim, results);
     let repetitions = results.description.repetitions as usize;
     if topologies * repetitions == 1 {
@@ -318,11 +313,17 @@ fn needs(claim: &Claim, judged: &JudgedClaim, results: &RunResults) -> Option<St
     let mut samples = Vec::new();
     for (growth, present, unit) in &ways {
         let sizes: Vec<usize> = (present + 1..=MAX_REPETITIONS as usize).collect();
-        let first = sizes.partition_point(|size| {
-            let weight = *size as f64 / *present as f64;
-            !decides(IntervalMethod { weight, ..method }, *growth)
-        });
-        samples.extend(sizes.get(first).map(|size| format!("about {size} {unit}")));
+        let grown = |size: usize| IntervalMethod {
+            weight: size as f64 / *present as f64,
+            ..method
+        };
+        let first = sizes.partition_point(|size| !decides(grown(*size), *growth));
+        if let Some(&size) = sizes.get(first) {
+            samples.push(match predict(grown(size), *growth) {
+                Verdict::NotHeld => format!("about {size} {unit} (which would probably refute it)"),
+                _ => format!("about {size} {unit}"),
+            });
+        }
     }
     if topologies >= MIN_TOPOLOGIES && repetitions == 1 {
         samples.push("more than one repetition, to judge each topology".to_owned());

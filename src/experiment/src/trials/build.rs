@@ -45,6 +45,7 @@ struct ParsedPlan<'a> {
     drawn: RefCell<BTreeSet<NodeDraw>>,
     warnings: RefCell<BTreeSet<String>>,
     has_revised_moves: Cell<bool>,
+    has_revised_placers: Cell<bool>,
     event_labels: RefCell<Vec<(Moment, String)>>,
 }
 
@@ -111,6 +112,7 @@ pub(super) fn plan(
             redraw,
             per_packet: document.draws.is_per_packet(),
             revised_moves: text.has_revised_moves.get(),
+            revised_placers: text.has_revised_placers.get(),
         }),
         point_texts,
         has_faults: text.fields.value(FAULTS).is_some(),
@@ -191,6 +193,7 @@ impl<'a> ParsedPlan<'a> {
             drawn: RefCell::default(),
             warnings: RefCell::default(),
             has_revised_moves: Cell::default(),
+            has_revised_placers: Cell::default(),
             event_labels: RefCell::default(),
         })
     }
@@ -261,15 +264,16 @@ impl<'a> ParsedPlan<'a> {
             let to = "plans with `programs:`";
             errors.add((location, PlanErrorKind::Belongs { field: FAULTS, to }));
         }
-        let strategies = kind.map(|kind| self.strategies(kind, errors));
-        let scenario = kind.and_then(|kind| self.scenario(kind, &topologies, read, errors));
+        let strategies = kind.map_or_else(Vec::new, |kind| self.strategies(kind, errors));
+        let scenario =
+            kind.and_then(|kind| self.scenario(kind, &topologies, &strategies, read, errors));
         let testbed = self.document.testbed().ok().flatten();
         let options =
             testbed.and_then(|testbed| errors.take(TestbedOptions::new(&self.document, testbed)));
         SweepPointParts {
             kind,
             topologies,
-            strategies: strategies.unwrap_or_default(),
+            strategies,
             scenario,
             options,
         }
@@ -332,7 +336,7 @@ impl<'a> ParsedPlan<'a> {
         }
         let built = value
             .iter()
-            .map(|entry| errors.take(strategy(&entry.value, kind, entry.spot)))
+            .map(|entry| errors.take(strategy(entry, kind, self.document.draws)))
             .collect();
         let names: Vec<String> = value
             .iter()
@@ -349,6 +353,7 @@ impl<'a> ParsedPlan<'a> {
         &self,
         kind: &dyn ExperimentKind,
         topologies: &[Option<Topology>],
+        strategies: &[Option<Strategy>],
         read: PlanFileReader,
         errors: &mut ErrorCollector,
     ) -> Option<Arc<dyn Scenario>> {
@@ -389,6 +394,8 @@ impl<'a> ParsedPlan<'a> {
             drawn: &self.drawn,
             warnings: &self.warnings,
             has_revised_moves: &self.has_revised_moves,
+            has_revised_placers: &self.has_revised_placers,
+            strategies,
             event_labels: &self.event_labels,
             simulator: self.simulator(),
         });

@@ -1,11 +1,22 @@
 //! Trials: one per sweep point, topology, repetition and strategy.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::CampaignMetadata;
 use super::resolved_plan::Plan;
 use crate::kind_traits::{SweepPoint, Trial};
 use crate::plan::TrialId;
 use longhaul_sim::RandomStreams;
 
 impl Plan {
+    /// Counts `trials` without the copies at a sweep point that repeats the plan as written.
+    #[doc(hidden)]
+    pub fn count_distinct(&self, trials: &[Trial]) -> usize {
+        let metadata = CampaignMetadata::new(self, &BTreeMap::new());
+        let ids = trials.iter().map(|trial| metadata.original(trial.id));
+        ids.collect::<BTreeSet<_>>().len()
+    }
+
     /// Returns all trials. The strategies of a repetition are adjacent, so that an interrupted run
     /// still has comparable results.
     pub fn trials(&self) -> impl Iterator<Item = Trial<'_>> {

@@ -2,27 +2,35 @@
 
 use crate::kind_traits::ExperimentKind;
 use crate::plan::document::StrategyDocument;
-use crate::plan::{LocatedPlanError, PlanErrorKind, PolicyDescriptor, Strategy};
+use crate::plan::kind_section::ANEW;
+use crate::plan::{DrawDefault, LocatedPlanError, PlanErrorKind, PolicyDescriptor, Strategy};
 use longhaul_core::units::Probability;
 use longhaul_core::yaml::{Located, YamlLocation};
 use longhaul_policies::parameters::{self, Given, Parameters};
 
-/// Builds a strategy from its plan entry, whose source location is `entry`.
+/// Builds a strategy from its plan entry.
 pub(super) fn strategy(
-    document: &StrategyDocument,
+    entry: &Located<StrategyDocument>,
     kind: &dyn ExperimentKind,
-    entry: YamlLocation,
+    defaults: DrawDefault,
 ) -> Result<Strategy, LocatedPlanError> {
+    let document = &entry.value;
     let (policy, location) = match (&document.policy, &document.program) {
         (Some(name), _) if kind.policies().is_empty() => {
             return Err((name.spot, PlanErrorKind::OnlyParameters(kind.name())));
         }
         (Some(name), None) => (named(name, &kind.policies())?, name.spot),
-        (None, program) => return free(document, program.as_ref(), kind, entry),
+        (None, program) => return free(document, program.as_ref(), kind, entry.spot),
         (Some(_), Some(program)) => return Err((program.spot, PlanErrorKind::PolicyAndProgram)),
     };
-    // Validate one at a time, so that an error points at the invalid parameter.
+
     let mut given = Given::new();
+    let mut names = policy.parameters.iter().map(|definition| definition.name);
+    if !defaults.has_revised_placers() && names.any(|name| name == ANEW) {
+        given.insert(ANEW.to_owned(), false.to_string());
+    }
+
+    // Validate one at a time, so that an error points at the invalid parameter.
     for (key, value) in &document.parameters.0 {
         let definition = policy
             .parameters

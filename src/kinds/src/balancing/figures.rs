@@ -1,25 +1,22 @@
 //! Report figures for request balancing with the plan's base parameters, ordered like figures 5 to
 //! 9 of the QEdgeProxy paper.
 
-use std::collections::BTreeMap;
-
 use super::experiment_kind::BalancingReportParameters;
 use super::satisfaction_figure::satisfied_clients;
 use super::table_rows::{ClientRow, InstanceRow, PerSecondRow, RouteRow};
+use crate::latency_distribution;
 use crate::strategy_curves::{StrategyCurves, seconds};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
 use longhaul_experiment::kind_traits::{FigureInput, KindReportSections, TrialTables};
 use longhaul_experiment::metric_validity::MetricValidity;
 use longhaul_experiment::report::{figure, picture};
-use longhaul_experiment::result_table::LatencyCdfPoint;
 use longhaul_report::number;
 use longhaul_report::page::Block;
 use longhaul_report::plot::{
     Axis, Bar, BarChart, BarGroup, BoxPlot, BoxSeries, StackPanel, StackSegment, StackedBarChart,
     ThresholdLine,
 };
-use longhaul_report::statistics::TrialValues;
 
 impl KindReportSections for BalancingReportParameters {
     fn headlines(&self) -> Vec<&str> {
@@ -128,48 +125,16 @@ fn whole_seconds(span: Span) -> usize {
     usize::try_from(span.as_nanos() / 1_000_000_000).unwrap_or(1)
 }
 
-const LATENCIES: u32 = 120;
-
 fn latency(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
-    let curves = StrategyCurves::read(input, TrialTables::rows::<LatencyCdfPoint>);
-    let within = facts.within.as_millis_f64();
-    let mut low = within;
-    let mut high = within;
-    for point in curves.iter().flatten() {
-        if point.latency_ms > 0.0 {
-            low = low.min(point.latency_ms);
-            high = high.max(point.latency_ms);
-        }
-    }
-    let xs: Vec<f64> = (0..=LATENCIES)
-        .map(|number| low * (high / low).powf(f64::from(number) / f64::from(LATENCIES)))
-        .collect();
-    let mut subtitle = vec!["answered requests only".to_owned()];
-    subtitle.extend(curves.subtitle());
-    let x = Axis::log("request latency (ms)", [low, high]);
-    let y = Axis::percent("cumulative share of requests");
-    let strategies = curves.lines(&xs, "p50", |curve, at| share_within(curve, xs[at]));
-    let mut picture = picture("Latency distribution", subtitle, (x, y), strategies);
-    let in_time = format!("latency limit: {}", facts.within);
-    picture.bounds.push(ThresholdLine::Upright(within, in_time));
+    let limit = format!("latency limit: {}", facts.within);
+    let picture = latency_distribution::chart(
+        input,
+        |trial| vec![(1.0, trial.rows())],
+        ("Latency distribution", "request latency (ms)"),
+        (facts.within, limit),
+    );
     let caption = "Cumulative distribution of the latency of answered requests; the time axis is logarithmic.";
     figure("latency", caption.to_owned(), picture)
-}
-
-/// Returns the fraction of requests answered within `ms`, interpolated linearly between
-/// percentiles. Returns NaN if nothing was answered.
-fn share_within(curve: &[LatencyCdfPoint], ms: f64) -> f64 {
-    let above = curve.partition_point(|point| point.latency_ms <= ms);
-    let below = above.checked_sub(1).map(|below| curve[below]);
-    match (below, curve.get(above)) {
-        (Some(low), Some(high)) => {
-            let width = high.latency_ms - low.latency_ms;
-            low.share + (high.share - low.share) * (ms - low.latency_ms) / width
-        }
-        (Some(last), None) => last.share,
-        (None, Some(_)) => 0.0,
-        (None, None) => f64::NAN,
-    }
 }
 
 /// Plots each client's fraction of requests answered in time (QEdgeProxy paper, figure 5).
@@ -208,7 +173,8 @@ fn clients(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
     figure("clients", caption.to_owned(), picture)
 }
 
-/// Builds a bar chart of one value per instance of the first topology, by strategy.
+/// Builds a bar chart of one value per instance, by strategy. It shows one repetition, as each draws
+/// its own nodes for the instances.
 fn instance_bars(
     input: &FigureInput,
     title: &str,
@@ -217,40 +183,28 @@ fn instance_bars(
 ) -> BarChart {
     let mut groups: Vec<BarGroup> = Vec::new();
     for (category, _) in input.strategies() {
-        // The instance rows of each trial, with its repetition.
-        let trials: Vec<(u32, Vec<InstanceRow>)> = input
-            .on_first(category)
-            .map(|trial| (trial.record.repetition, trial.rows()))
-            .collect();
-        let instances = trials.iter().map(|(_, rows)| rows.len()).max();
-        for instance in 0..instances.unwrap_or(0) {
-            if groups.len() <= instance {
+        let trial = input.shown_trial(0, category);
+        let rows = trial.map_or_else(Vec::new, TrialTables::rows::<InstanceRow>);
+        for (index, row) in rows.iter().enumerate() {
+            if groups.len() <= index {
                 groups.push(BarGroup {
-                    name: format!("i{}", instance + 1),
+                    name: format!("{} on {}", row.instance, row.node),
                     bars: Vec::new(),
                 });
             }
-            let values = trials.iter().filter_map(|(repetition, rows)| {
-                Some(((0, *repetition), read(rows.get(instance)?)))
-            });
-            let values = TrialValues::new(values);
-            groups[instance].bars.push(Bar {
+            groups[index].bars.push(Bar {
                 category,
-                value: values.estimate().map(|estimate| estimate.mean),
-                interval: values.range(),
+                value: Some(read(row)).filter(|value| value.is_finite()),
+                interval: None,
                 dots: Vec::new(),
                 text: String::new(),
             });
         }
     }
-    let reached = groups
-        .iter()
-        .flat_map(|group| &group.bars)
-        .filter_map(|bar| bar.interval.map(|(_, high)| high).or(bar.value));
-    let y = Axis::from_zero(what, reached, false);
-    let mut subtitle = input.subtitle();
-    subtitle.push("bar: mean over the repetitions".to_owned());
-    subtitle.push("line: minimum to maximum".to_owned());
+
+    let bars = groups.iter().flat_map(|group| &group.bars);
+    let y = Axis::from_zero(what, bars.filter_map(|bar| bar.value), false);
+    let subtitle = input.shown_trial_subtitle(0);
     let strategies = input.strategies();
     BarChart {
         title: title.to_owned(),
@@ -287,10 +241,8 @@ fn processing(input: &FigureInput) -> Block {
 /// Plots where two nodes send their requests, one node with a local instance and one without
 /// (QEdgeProxy paper, figure 9).
 fn routing(input: &FigureInput) -> Option<Block> {
-    let first = input
-        .trials
-        .iter()
-        .find(|trial| trial.record.topology == 0)?;
+    let mut strategies = input.strategies();
+    let first = strategies.find_map(|(strategy, _)| input.shown_trial(0, strategy))?;
     let instances: Vec<InstanceRow> = first.rows();
     let routes: Vec<RouteRow> = first.rows();
     let panels: Vec<StackPanel> = [
@@ -304,7 +256,7 @@ fn routing(input: &FigureInput) -> Option<Block> {
     if panels.is_empty() {
         return None;
     }
-    let mut subtitle = input.subtitle();
+    let mut subtitle = input.shown_trial_subtitle(0);
     subtitle.push("all requests from the node's clients".to_owned());
     let picture = StackedBarChart {
         title: "Where nodes send their requests".to_owned(),
@@ -358,22 +310,16 @@ fn panel(input: &FigureInput, node: &str, instances: &[InstanceRow]) -> StackPan
         bars: input
             .strategies()
             .map(|(category, name)| {
-                let mut counts: BTreeMap<String, f64> = BTreeMap::new();
-                for route in input
-                    .on_first(category)
-                    .flat_map(TrialTables::rows::<RouteRow>)
-                {
-                    if route.node == node {
-                        *counts.entry(route.instance).or_default() += route.requests as f64;
-                    }
-                }
-                let all: f64 = counts.values().sum();
-                let mut segments: Vec<StackSegment> = counts
+                let trial = input.shown_trial(0, category);
+                let mut routes = trial.map_or_else(Vec::new, TrialTables::rows::<RouteRow>);
+                routes.retain(|route| route.node == node);
+                let all: u64 = routes.iter().map(|route| route.requests).sum();
+                let mut segments: Vec<StackSegment> = routes
                     .into_iter()
-                    .map(|(name, count)| StackSegment {
-                        share: count / all,
-                        shade: rtt_ms(&name),
-                        name,
+                    .map(|route| StackSegment {
+                        share: route.requests as f64 / all as f64,
+                        shade: rtt_ms(&route.instance),
+                        name: route.instance,
                     })
                     .collect();
                 segments.sort_by(|a, b| a.shade.total_cmp(&b.shade));
@@ -408,16 +354,5 @@ mod tests {
         assert!(shares[..2].iter().all(|share| share.is_nan()), "{shares:?}");
         assert_eq!(shares[2..], [1.0, 0.75, 0.5, 0.5, 0.5, 0.5]);
         assert!(windows(&counts, 1, 0)[6].is_nan());
-    }
-
-    #[test]
-    fn latency_cdf_interpolates_between_percentiles() {
-        let curve = [(10.0, 0.01), (20.0, 0.5), (40.0, 1.0)]
-            .map(|(latency_ms, share)| LatencyCdfPoint { share, latency_ms });
-        let shares = [5.0, 10.0, 15.0, 30.0, 99.0].map(|ms| share_within(&curve, ms));
-        for (share, expected) in shares.iter().zip([0.0, 0.01, 0.255, 0.75, 1.0]) {
-            assert!((share - expected).abs() < 1e-12, "{shares:?}");
-        }
-        assert!(share_within(&[], 1.0).is_nan());
     }
 }

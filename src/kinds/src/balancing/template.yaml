@@ -25,5 +25,5 @@ timeline:
   - {at: 20s, do: {fail: i2}}      # crashes the second instance
 
 claims:                            # judged by the run, with 95 % intervals
-  - {says: 90 % of the requests are in time, metric: requestsOk, of: QEdgeProxy, atLeast: 90%, assume: normal}
+  - {says: 90 % of the clients meet their target, metric: clientsOk, of: QEdgeProxy, atLeast: 90%, assume: normal}
   - {says: the nearest instance answers sooner, metric: p50, of: nearest, below: QEdgeProxy}

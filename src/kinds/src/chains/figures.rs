@@ -9,7 +9,7 @@ use longhaul_report::plot::{Axis, LineChart, LinePoint, ThresholdLine};
 
 pub(crate) fn figures(facts: &ChainsReportParameters, input: &FigureInput) -> Vec<Block> {
     let strategies = input.lines(|strategy| {
-        let trial = input.on_first(strategy).next();
+        let trial = input.shown_trial(0, strategy);
         let shares = trial.map_or_else(Vec::new, TrialTables::rows::<LatencyCdfPoint>);
         shares
             .iter()
@@ -23,9 +23,8 @@ pub(crate) fn figures(facts: &ChainsReportParameters, input: &FigureInput) -> Ve
         .chain([facts.work_ms]);
     let x = Axis::log("end-to-end latency (ms)", times);
     let y = Axis::percent("cumulative share of requests");
-    let subtitle = ["completed requests only", "first repetition"]
-        .map(str::to_owned)
-        .to_vec();
+    let mut subtitle = input.shown_trial_subtitle(0);
+    subtitle.push("completed requests only".to_owned());
     let picture = LineChart {
         bounds: vec![ThresholdLine::Upright(
             facts.work_ms,

@@ -70,6 +70,7 @@ impl ToEngine for Rescheduling {
             load_test: engine::LoadTest::default(),
             draws_order: false,
             has_revised_moves: false,
+            counts_timeouts: false,
         }
     }
 }

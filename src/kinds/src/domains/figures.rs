@@ -9,7 +9,7 @@ use crate::strategy_curves::StrategyCurves;
 use longhaul_experiment::kind_traits::{
     FigureInput, KindReportSections, PointDescription, TrialTables,
 };
-use longhaul_experiment::metric_validity::MetricValidity;
+use longhaul_experiment::metric_validity::{MetricValidity, Occasions};
 use longhaul_experiment::report::{figure, picture, table, tops};
 use longhaul_report::page::{Block, Cell, DiagramFigure};
 use longhaul_report::plot::Axis;
@@ -25,7 +25,7 @@ impl KindReportSections for DomainsReportParameters {
         let mut blocks = vec![cut_over_time(self, input)];
         blocks.extend(order(input));
         for (strategy, name) in input.strategies() {
-            if let Some(trial) = input.on_first(strategy).next() {
+            if let Some(trial) = input.shown_trial(0, strategy) {
                 let title = format!("{name}: one trial");
                 blocks.push(Block::Fold(title, vec![log(name, trial)]));
             }
@@ -44,6 +44,20 @@ impl KindReportSections for DomainsReportParameters {
             .iter()
             .any(|(_, event)| event.ends_with(RESTARTS));
         validity(metric, has_restarts)
+    }
+
+    fn occasions(&self, metric: &str) -> Option<Occasions> {
+        match metric {
+            "lost" | "breaches" | "interruptions" => Some(Occasions {
+                metrics: &["migrations"],
+                noun: "migration",
+            }),
+            "rejected" => Some(Occasions {
+                metrics: &["migrations", "rejected"],
+                noun: "proposal",
+            }),
+            _ => None,
+        }
     }
 
     fn shared(&self) -> &'static str {
@@ -139,7 +153,7 @@ fn log(name: &str, trial: &TrialTables) -> Block {
         let cells = [&seconds(row.at_s), &row.manager, &row.event];
         cells.map(Cell::plain).to_vec()
     });
-    let caption = format!("Manager events in one trial of {name}");
+    let caption = format!("Manager events in trial {} of {name}", trial.record.id);
     let head = ["at (s)", "manager", "event"];
     Block::Table(table(caption, &head, rows.collect()))
 }

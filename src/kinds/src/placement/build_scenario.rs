@@ -1,6 +1,7 @@
 //! Builds [`PlacementScenario`] from its plan section and validates it against every topology.
 
 use crate::node_capacities::{capacities, slack};
+use longhaul_application::HTTP_HEADER_BYTES;
 use longhaul_core::units::{Delay, Span};
 use longhaul_core::yaml::{Located, YamlLocation};
 use longhaul_experiment::plan::{
@@ -75,9 +76,15 @@ fn services(
     match value {
         ServicesDocument::Graph(path) => {
             let file = path.file_name().unwrap_or_default();
+            let header_bytes = if input.has_revised_placers() {
+                HTTP_HEADER_BYTES
+            } else {
+                0
+            };
+            let name = path.display().to_string();
             Ok(ServiceSource::Graph {
                 file: file.to_string_lossy().into_owned(),
-                graph: ServiceGraph::parse(&path.display().to_string(), &input.read(path)?)?,
+                graph: ServiceGraph::parse_with_headers(&name, &input.read(path)?, header_bytes)?,
             })
         }
         ServicesDocument::Generated(generated) => {

@@ -10,14 +10,16 @@ use super::metrics::{PROCESSOR_TIME, validity};
 use super::plan_schema::PlacementDocument;
 use super::scenario_description::words;
 use super::solve::{solve_in_order, solve_with};
-use super::{ALIKE_METRICS, METRICS, PlacementScenario, ServiceSource, compare, figures};
+use super::{
+    ALIKE_METRICS, InitialPlacement, METRICS, PlacementScenario, ServiceSource, compare, figures,
+};
 use crate::drawn_order::TrialOrder;
 use longhaul_core::yaml::Located;
 use longhaul_experiment::kind_traits::{
     ExperimentKind, FigureInput, KindReportSections, ReportParameters, Scenario, SimulationResult,
     Trial, TrialClock, TrialError, TrialRecord,
 };
-use longhaul_experiment::metric_validity::MetricValidity;
+use longhaul_experiment::metric_validity::{MetricValidity, Occasions};
 use longhaul_experiment::plan::{PlanBuildError, PolicyDescriptor, ScenarioInput, Strategy};
 use longhaul_experiment::trial_outcome::MetricSpec;
 use longhaul_external::PolicyConnection;
@@ -76,6 +78,11 @@ impl ExperimentKind for PlacementKind {
         let own: PlanSections = input.parse()?;
         input.undisturbed()?;
         let scenario = placing(&own.placement.value, input)?;
+        input.has_revised_placers();
+        if scenario.start != InitialPlacement::Nowhere {
+            input.warn_of_idle_placers();
+        }
+
         if input.draws_order() {
             return Ok(Arc::new(ShuffledScenario(scenario)));
         }
@@ -240,6 +247,13 @@ impl KindReportSections for PlacementReportParameters {
 
     fn validity(&self, metric: &str) -> MetricValidity {
         validity(metric)
+    }
+
+    fn occasions(&self, metric: &str) -> Option<Occasions> {
+        matches!(metric, "cost" | "ratio").then_some(Occasions {
+            metrics: &["cost", "startCost"],
+            noun: "call between nodes",
+        })
     }
 
     fn shared(&self) -> &'static str {

@@ -12,6 +12,7 @@ use longhaul_experiment::trial_outcome::MetricUnit::{
     Count, Factor, KilobyteMilliseconds, Milliseconds, Share,
 };
 use longhaul_experiment::trial_outcome::{MetricSpec, TrialOutcome};
+use longhaul_network::intended::Regions;
 use longhaul_policies::placement::{Evaluator, FALLBACK_NOTE, Loads, Placed, Placement, Problem};
 
 use super::PlacementScenario;
@@ -48,10 +49,17 @@ pub static ALIKE_METRICS: [MetricSpec; 9] = [
 ];
 
 pub(super) fn validity(metric: &str) -> MetricValidity {
+    // A cost has no finite ratio to a best cost of 0.
+    if metric == "ratio" {
+        return MetricValidity {
+            absence: Some("infinite"),
+            requirement: Some(Requirement::AllTrials),
+        };
+    }
     MetricValidity::requiring(match metric {
         "cost" | "latency" | "latencyMost" | "cpuAllocated" | "memoryAllocated" | "nodes"
         | "regions" | "moves" => Requirement::Feasible("feasible"),
-        "ratio" | "missed" => Requirement::AllTrials,
+        "missed" => Requirement::AllTrials,
         "processorTime" => Requirement::BuiltInPolicy,
         _ => return MetricValidity::ALWAYS,
     })
@@ -75,6 +83,7 @@ const MEMORY: usize = 1;
 /// Computes the outcome of a placement.
 pub(super) fn outcome(
     scenario: &PlacementScenario,
+    groups: &Regions,
     problem: &Problem,
     ordered: &OrderedProblem,
     placed: &Placed,
@@ -85,14 +94,18 @@ pub(super) fn outcome(
     let loads = evaluator.loads();
     let counts = counts(problem, &placed.placement);
     let used: Vec<NodeIndex> = (0..counts.len()).filter(|node| counts[*node] > 0).collect();
-    let regions = regions(problem, &counts);
+    let homes: Vec<&str> = (0..)
+        .zip(problem.hosts())
+        .map(|(node, host)| region(groups, node, &host.name))
+        .collect();
+    let regions = regions(&homes, &counts);
     let mut metrics = vec![
         ("feasible", indicator(valuation.excess <= 1e-9)),
         ("nodes", used.len() as f64),
         ("regions", regions.rows.len() as f64),
     ];
     let mut tables = vec![
-        nodes(problem, loads, &counts),
+        nodes(problem, loads, &homes, &counts),
         regions,
         services(problem, &placed.placement),
     ];
@@ -178,17 +191,14 @@ impl TableRow for UsedNodeRow {
     const TABLE: &'static str = "nodes";
 }
 
-fn nodes(problem: &Problem, loads: &Loads, counts: &[u64]) -> ResultTable {
+fn nodes(problem: &Problem, loads: &Loads, homes: &[&str], counts: &[u64]) -> ResultTable {
     let used = counts.iter().enumerate().filter(|(_, count)| **count > 0);
-    ResultTable::from_rows(used.map(|(node, count)| {
-        let name = &problem.hosts()[node].name;
-        UsedNodeRow {
-            node: name.to_string(),
-            region: region(name).to_owned(),
-            services: *count,
-            cpu_share: share(problem, loads, node, CPU),
-            memory_share: share(problem, loads, node, MEMORY),
-        }
+    ResultTable::from_rows(used.map(|(node, count)| UsedNodeRow {
+        node: problem.hosts()[node].name.to_string(),
+        region: homes[node].to_owned(),
+        services: *count,
+        cpu_share: share(problem, loads, node, CPU),
+        memory_share: share(problem, loads, node, MEMORY),
     }))
 }
 
@@ -203,15 +213,10 @@ impl TableRow for UsedRegionRow {
     const TABLE: &'static str = "regions";
 }
 
-fn regions(problem: &Problem, counts: &[u64]) -> ResultTable {
+/// Counts the services of each region. `homes` has the region of each node.
+fn regions(homes: &[&str], counts: &[u64]) -> ResultTable {
     let mut sums: BTreeMap<(usize, &str), u64> = BTreeMap::new();
-    for (host, count) in problem
-        .hosts()
-        .iter()
-        .zip(counts)
-        .filter(|(_, count)| **count > 0)
-    {
-        let region = region(&host.name);
+    for (region, count) in homes.iter().zip(counts).filter(|(_, count)| **count > 0) {
         // Sort by name length first, so that r2 comes before r10.
         *sums.entry((region.len(), region)).or_default() += count;
     }
@@ -224,18 +229,17 @@ fn regions(problem: &Problem, counts: &[u64]) -> ResultTable {
     )
 }
 
-/// Returns the region of a node named like `r1-n1`. Any other node is its own region.
-fn region(name: &NodeName) -> &str {
-    let name = name.as_str();
-    match name.split_once('-') {
-        Some((region, node)) if is_numbered(region, 'r') && is_numbered(node, 'n') => region,
-        _ => name,
+/// Returns the topology's first region that has the node, or else the part of a name such as
+/// `r1-n1` before the node's number. Any other node is its own region.
+fn region<'a>(groups: &'a Regions, node: NodeIndex, name: &'a NodeName) -> &'a str {
+    let mut groups = groups.iter();
+    if let Some((region, _)) = groups.find(|(_, members)| members.get(node) == Some(&true)) {
+        return region;
     }
-}
-
-fn is_numbered(text: &str, prefix: char) -> bool {
-    text.strip_prefix(prefix)
-        .is_some_and(|rest| rest.parse::<u32>().is_ok())
+    match name.as_str().rsplit_once("-n") {
+        Some((region, number)) if number.parse::<u32>().is_ok() => region,
+        _ => name.as_str(),
+    }
 }
 
 /// A row of the table `services`.
@@ -334,9 +338,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn region_is_parsed_from_name() {
-        let regions = ["r12-n3", "r1-n10", "n3", "eu-west", "r1-x"]
-            .map(|name| region(&name.parse().expect("a name")).to_owned());
-        assert_eq!(regions, ["r12", "r1", "n3", "eu-west", "r1-x"]);
+    fn region_comes_from_the_topology_or_the_name() {
+        let groups = Regions::new(&["Paris"], &[0]);
+        let names = ["Paris-1", "r12-n3", "eu-north-1-n10", "n3", "eu-north-1"];
+        let names = names.map(|name| name.parse().expect("a name"));
+        let regions = (0..)
+            .zip(&names)
+            .map(|(node, name)| region(&groups, node, name));
+        assert_eq!(
+            regions.collect::<Vec<_>>(),
+            ["Paris", "r12", "eu-north-1", "n3", "eu-north-1"]
+        );
     }
 }

@@ -6,25 +6,20 @@ use longhaul_experiment::kind_traits::{FigureInput, TrialTables};
 use longhaul_experiment::report::{extent, figure, picture, tops};
 use longhaul_report::page::Block;
 use longhaul_report::plot::{Axis, Bar, BarChart, BarGroup, LineChart, LinePoint};
-use longhaul_report::statistics::TrialValues;
 
 /// Maximum number of regions that are drawn as bars.
 const MAX_BARS: usize = 10;
 
-/// Plots the services per region, averaged over repetitions.
+/// Plots the services per region in one repetition, as the fullest region differs between them.
 pub(super) fn regions(input: &FigureInput, topology: usize, name: &str) -> Block {
-    let mut names: Vec<String> = Vec::new();
-    for (strategy, _) in input.strategies() {
-        for row in input
-            .on(topology, strategy)
-            .flat_map(TrialTables::rows::<UsedRegionRow>)
-        {
-            if !names.contains(&row.region) {
-                names.push(row.region);
-            }
-        }
-    }
+    let trials: Vec<Option<Vec<UsedRegionRow>>> = input
+        .strategies()
+        .map(|(strategy, _)| input.shown_trial(topology, strategy).map(TrialTables::rows))
+        .collect();
+    let rows = trials.iter().flatten().flatten();
+    let mut names: Vec<String> = rows.map(|row| row.region.clone()).collect();
     names.sort_by_key(|name| (name.len(), name.clone()));
+    names.dedup();
     if names.len() > MAX_BARS {
         return ranked(input, topology, name);
     }
@@ -32,18 +27,17 @@ pub(super) fn regions(input: &FigureInput, topology: usize, name: &str) -> Block
         .iter()
         .map(|region| BarGroup {
             name: region.clone(),
-            bars: input
-                .strategies()
-                .map(|(strategy, _)| bar(input, topology, strategy, region))
+            bars: (0..)
+                .zip(&trials)
+                .map(|(strategy, rows)| bar(strategy, rows.as_deref(), region))
                 .collect(),
         })
         .collect();
     let reached = groups
         .iter()
         .flat_map(|group| &group.bars)
-        .filter_map(|bar| bar.interval.map(|(_, high)| high).or(bar.value));
-    let mut subtitle = input.subtitle_for(topology);
-    subtitle.push("bar: mean of the repetitions; line: minimum to maximum".to_owned());
+        .filter_map(|bar| bar.value);
+    let subtitle = input.shown_trial_subtitle(topology);
     let picture = BarChart {
         title: "Pods by region".to_owned(),
         subtitle,
@@ -60,19 +54,16 @@ pub(super) fn regions(input: &FigureInput, topology: usize, name: &str) -> Block
     figure(name, caption.to_owned(), picture)
 }
 
-fn bar(input: &FigureInput, topology: usize, category: usize, region: &str) -> Bar {
-    let values = TrialValues::new(input.on(topology, category).map(|trial| {
-        let count = trial
-            .rows::<UsedRegionRow>()
-            .iter()
-            .find(|row| row.region == region)
-            .map_or(0.0, |row| row.services as f64);
-        (trial.record.place(), count)
-    }));
+/// Returns a strategy's bar for a region. It has no value if the strategy has no trial.
+fn bar(category: usize, rows: Option<&[UsedRegionRow]>, region: &str) -> Bar {
+    let value = rows.map(|rows| {
+        let row = rows.iter().find(|row| row.region == region);
+        row.map_or(0.0, |row| row.services as f64)
+    });
     Bar {
         category,
-        value: values.estimate().map(|estimate| estimate.mean),
-        interval: (values.trials() > 1).then(|| extent(values.values())),
+        value,
+        interval: None,
         dots: Vec::new(),
         text: String::new(),
     }

@@ -73,7 +73,8 @@ pub(super) fn solve_with(
     };
     // All strategies are compared with the same initial placement.
     let shared = order.apply(&problem)?;
-    let mut outcome = metrics::outcome(scenario, &problem, &shared, &found, took);
+    let regions = &trial.topology.regions;
+    let mut outcome = metrics::outcome(scenario, regions, &problem, &shared, &found, took);
     if tracks_progress {
         let mut series = series.into_inner().unwrap_or_default();
         let rank = Evaluator::new(&problem, found.placement).rank();

@@ -150,6 +150,7 @@ fn without_events(
         load_test: LoadTest::default(),
         draws_order: input.draws_order(),
         has_revised_moves: input.has_revised_moves(),
+        counts_timeouts: input.has_revised_placers(),
         duration,
         warm_up,
         file: file.to_string_lossy().into_owned(),

@@ -1,13 +1,14 @@
-//! Figures for rescheduling: response times over time and by request kind.
+//! Figures for rescheduling: response times over time, by request kind, and their distribution.
 
 use super::experiment_kind::ReschedulingReportParameters;
-use super::metrics::{HistoryRow, PerSecondRow, RequestKindRow, validity};
+use super::metrics::{HistoryRow, LatencyCdfRow, PerSecondRow, RequestKindRow, validity};
 use super::service_times::ServiceTimeRow;
+use crate::latency_distribution;
 use crate::strategy_curves::{StrategyCurves, seconds};
 use longhaul_experiment::kind_traits::{FigureInput, KindReportSections, TrialTables};
 use longhaul_experiment::metric_validity::MetricValidity;
 use longhaul_experiment::report::{self, BAR_MARKS, figure, table, tops, trial_bar};
-use longhaul_experiment::result_table::{ResultTable, TableRow};
+use longhaul_experiment::result_table::{LatencyCdfPoint, ResultTable, TableRow};
 use longhaul_experiment::trial_outcome::PerRequestMetrics;
 use longhaul_report::page::{Block, Cell};
 use longhaul_report::plot::{
@@ -29,10 +30,14 @@ impl KindReportSections for ReschedulingReportParameters {
     }
 
     fn figures(&self, input: &FigureInput) -> Vec<Block> {
-        let mut blocks = vec![over_time(self, input), kinds(self, input)];
+        let mut blocks = vec![
+            over_time(self, input),
+            kinds(self, input),
+            distribution(self, input),
+        ];
         blocks.extend(service_times(input));
         for (strategy, name) in input.strategies() {
-            if let Some(trial) = input.on_first(strategy).next() {
+            if let Some(trial) = input.shown_trial(0, strategy) {
                 let title = format!("{name}: one trial");
                 let inner = vec![
                     single(self, (name, changes(self, input)), trial),
@@ -166,13 +171,36 @@ fn kind_bar(input: &FigureInput, strategy: usize, kind: &str) -> Bar {
     bar
 }
 
+/// Plots the distribution of the response times of all kinds of request.
+fn distribution(facts: &ReschedulingReportParameters, input: &FigureInput) -> Block {
+    let read = |trial: &TrialTables| {
+        let rows = trial.rows::<LatencyCdfRow>();
+        let mut curves = Vec::new();
+        for kind in trial.rows::<RequestKindRow>() {
+            let own = rows.iter().filter(|row| row.request == kind.request);
+            let points = own.map(|row| LatencyCdfPoint {
+                share: row.share,
+                latency_ms: row.latency_ms,
+            });
+            curves.push((f64::from(kind.good), points.collect()));
+        }
+        curves
+    };
+
+    let target = format!("target of the mean: {}", facts.target);
+    let titles = ("Distribution of response times", "response time (ms)");
+    let picture = latency_distribution::chart(input, read, titles, (facts.target, target));
+    let caption = "Cumulative distribution of the response times of answered requests of all \
+        types; the time axis is logarithmic.";
+    figure("latency", caption.to_owned(), picture)
+}
+
 /// Plots the distribution of the services' execution times (TraDE paper, figure 11d). Only
 /// simulations record it.
 fn service_times(input: &FigureInput) -> Option<Block> {
     let lines = input.lines(|strategy| {
         let rows = input
-            .on_first(strategy)
-            .next()
+            .shown_trial(0, strategy)
             .map(TrialTables::rows::<ServiceTimeRow>);
         (rows.iter().flatten())
             .map(|row| LinePoint::upright(row.time_ms, row.share, (row.share, row.share)))
@@ -186,7 +214,8 @@ fn service_times(input: &FigureInput) -> Option<Block> {
     times.first()?;
     let x = Axis::log("time from a call's arrival to its response (ms)", times);
     let y = Axis::percent("cumulative share of calls");
-    let subtitle = vec!["all services".to_owned(), "first repetition".to_owned()];
+    let mut subtitle = input.shown_trial_subtitle(0);
+    subtitle.push("all services".to_owned());
     let picture = report::picture("Execution times of services", subtitle, (x, y), lines);
     let caption = "Cumulative distribution of the time that a service takes for a call, including its downstream calls.";
     Some(figure("service-times", caption.to_owned(), picture))
@@ -252,7 +281,7 @@ fn single(
     marked.sort_by(|a, b| a.0.total_cmp(&b.0));
     let subtitle = vec![
         format!("rolling window of {}", facts.window),
-        "first repetition".to_owned(),
+        format!("trial {}", trial.record.id),
     ];
     let kinds = facts
         .requests

@@ -1,5 +1,7 @@
 //! Computes a trial's metrics and tables, for simulation and testbeds.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use longhaul_core::topology::NodeName;
@@ -105,6 +107,16 @@ impl RequestTotals {
     }
 }
 
+/// Returns the number of failed requests. It is undefined if none was sent, so that no claim holds
+/// for lack of requests.
+fn lost(requests: u32, good: u32) -> f64 {
+    if requests == 0 {
+        f64::NAN
+    } else {
+        f64::from(requests - good)
+    }
+}
+
 /// A table row with the statistics of one request kind.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct RequestKindRow {
@@ -135,7 +147,7 @@ impl RequestKindRow {
             "p99" => Some(self.p99_ms),
             "answered" => Some(f64::from(self.good) / sent_for.as_secs_f64()),
             "good" => Some(f64::from(self.good) / f64::from(self.requests)),
-            "lost" => Some(f64::from(self.requests - self.good)),
+            "lost" => Some(lost(self.requests, self.good)),
             _ => None,
         }
     }
@@ -158,12 +170,12 @@ impl TableRow for PerSecondRow {
 
 /// A point of one request kind's latency distribution.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct LatencyCdfRow {
-    request: String,
+pub(super) struct LatencyCdfRow {
+    pub(super) request: String,
     #[serde(with = "FullPrecision")]
-    share: f64,
+    pub(super) share: f64,
     #[serde(with = "FixedDecimals::<3>")]
-    latency_ms: f64,
+    pub(super) latency_ms: f64,
 }
 
 impl TableRow for LatencyCdfRow {
@@ -186,9 +198,10 @@ impl TableRow for HistoryRow {
     const TABLE: &'static str = "history";
 }
 
-/// Returns a caveat for each `failMove` event after which no move of its service failed.
+/// Returns a caveat for each service whose `failMove` events were followed by no failed move.
 fn idle_failures(plan: &ReschedulingScenario, happened: &[HistoryEntry]) -> Vec<String> {
     let mut caveats = Vec::new();
+    let mut named = BTreeSet::new();
     for (at, change) in &plan.changes {
         let TimelineEvent::FailMove(service) = change else {
             continue;
@@ -197,7 +210,8 @@ fn idle_failures(plan: &ReschedulingScenario, happened: &[HistoryEntry]) -> Vec<
             entry.at >= *at
                 && matches!(&entry.what, HistoryEvent::Stayed(tried, _) if tried.service == *service)
         });
-        if !has_failed {
+        // Its later events have had no effect either.
+        if !has_failed && named.insert(*service) {
             let name = &plan.application.services[*service].name;
             caveats.push(format!(
                 "`failMove` at {at} had no effect, as no later move of {name} failed"
@@ -237,7 +251,7 @@ impl RequestStats {
             ("p99", percentile(&times, 0.99)),
             ("answered", f64::from(sum.good) / counted),
             ("good", f64::from(sum.good) / f64::from(sum.requests)),
-            ("lost", f64::from(sum.requests - sum.good)),
+            ("lost", lost(sum.requests, sum.good)),
             ("onTarget", on_target(plan, &seconds)),
             (RECOVERY, recovery),
             ("moves", moves.count() as f64),

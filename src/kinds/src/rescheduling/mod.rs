@@ -38,9 +38,6 @@ use longhaul_matrix::{DelayMatrix, MAX_DELAY};
 use longhaul_policies::placement::problem::ServiceIndex;
 use longhaul_policies::placement::trade::rescheduling_trigger::Rule;
 
-/// Approximate size of the headers of an HTTP request or response.
-const HTTP_HEADER_BYTES: u64 = 150;
-
 #[derive(Debug, Clone, PartialEq)]
 pub struct ReschedulingScenario {
     /// Length of the period in which requests are sent.
@@ -74,6 +71,9 @@ pub struct ReschedulingScenario {
     /// False for a stored run whose labs ignore `start_time`, and whose policies do not see calls
     /// without sizes.
     pub(crate) has_revised_moves: bool,
+    /// False for a stored run whose trigger ignores timeouts, and in a cluster, where the
+    /// controller decides.
+    pub(crate) counts_timeouts: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use longhaul_application::{GraphService, KILOBYTE};
+use longhaul_application::{CallTraffic, GraphService, HTTP_HEADER_BYTES, KILOBYTE};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Moment};
 use longhaul_external::placement_protocol::{QueryContext, ReschedulingTrigger};
@@ -14,23 +14,13 @@ use longhaul_policies::placement::trade::stress::{Counters, StressGraph};
 use longhaul_policies::placement::{Cost, NO_DEADLINE, Placement, Placer, Problem, ProblemError};
 
 use super::service_layout::Replica;
-use super::{
-    HTTP_HEADER_BYTES, NodeCapacities, ReschedulingScenario, TrafficUnit, TriggerSettings,
-};
+use super::{NodeCapacities, ReschedulingScenario, TrafficUnit, TriggerSettings};
 use crate::drawn_order::TrialOrder;
 use crate::node_capacities::resources;
 use longhaul_experiment::kind_traits::Trial;
 
 /// Traffic between services, by caller and service.
-pub(super) type ServiceTrafficMap = BTreeMap<(ServiceIndex, ServiceIndex), ServiceTraffic>;
-
-/// Traffic from one service to another.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) struct ServiceTraffic {
-    pub calls: u64,
-    pub request: u64,
-    pub response: u64,
-}
+pub(super) type ServiceTrafficMap = BTreeMap<(ServiceIndex, ServiceIndex), CallTraffic>;
 
 /// Request and traffic counters, accumulated since the start of the load.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -164,13 +154,24 @@ pub(super) struct Rescheduler {
     trigger_settings: TriggerSettings,
     trigger: Trigger,
     /// The size with which a message counts if the calls between two services have no sizes.
-    pub(super) header_bytes: u64,
+    header_bytes: u64,
     /// Counter snapshots within the sliding window, oldest first.
     counters: VecDeque<LoadCounters>,
 }
 
 impl Rescheduler {
-    pub(super) fn new(trigger_settings: TriggerSettings) -> Self {
+    pub(super) fn for_scenario(plan: &ReschedulingScenario) -> Self {
+        let mut rescheduler = Self::new(plan.trigger);
+        if !plan.has_revised_moves {
+            rescheduler.header_bytes = 0;
+        }
+        if plan.counts_timeouts {
+            rescheduler.trigger = rescheduler.trigger.with_timeout(plan.timeout);
+        }
+        rescheduler
+    }
+
+    fn new(trigger_settings: TriggerSettings) -> Self {
         Self {
             trigger_settings,
             trigger: Trigger::new(trigger_settings.rule),
@@ -257,19 +258,13 @@ impl Rescheduler {
         for (pair, total) in self.counters.back().iter().flat_map(|last| &last.traffic) {
             let message_bytes = match self.trigger_settings.traffic {
                 TrafficUnit::Calls => Some(KILOBYTE),
-                TrafficUnit::Bytes if total.request + total.response == 0 => {
-                    Some(self.header_bytes)
-                }
-                TrafficUnit::Bytes => None,
+                TrafficUnit::Bytes => total.is_without_sizes().then_some(self.header_bytes),
             };
             let (received, sent) = self
                 .counters
                 .iter()
                 .map(|counters| counters.traffic.get(pair).copied().unwrap_or_default())
-                .map(|flow| match message_bytes {
-                    Some(bytes) => (flow.calls * bytes, flow.calls * bytes),
-                    None => (flow.request, flow.response),
-                })
+                .map(|flow| flow.bytes(message_bytes))
                 .unzip();
             counters.push(Counters {
                 from: pair.0,
@@ -376,7 +371,7 @@ mod tests {
     }
 
     fn counted(requests: u64, mean_ms: u64) -> LoadCounters {
-        let flow = ServiceTraffic {
+        let flow = CallTraffic {
             calls: requests,
             request: requests * 5_000,
             response: requests * 3_000,

@@ -66,13 +66,23 @@ impl ReschedulingScenario {
 
     pub(super) fn trigger_in_words(&self) -> String {
         let rule = &self.trigger.rule;
+        let timeouts = if self.counts_timeouts {
+            ", timeouts included,"
+        } else {
+            ""
+        };
+        let errors = if rule.errors < 1.0 {
+            format!(
+                ", or if more than {} % of requests fail",
+                rule.errors * 100.0
+            )
+        } else {
+            String::new()
+        };
         format!(
-            "fires if the mean response time of the last {} is above {}, or if more than {} % of \
-             requests fail (at most once every {})",
-            self.trigger.window,
-            rule.target,
-            rule.errors * 100.0,
-            rule.cool_down
+            "fires if the mean response time of the last {}{timeouts} is above {}{errors} (at most \
+             once every {})",
+            self.trigger.window, rule.target, rule.cool_down
         )
     }
 

@@ -176,11 +176,13 @@ impl ServiceLayout {
         for (name, start) in &document.pinned.0 {
             if let Some(start) = start {
                 let index = service(&name.value, name.spot, graph)?;
-                layout
-                    .services
-                    .entry(index)
-                    .or_default()
-                    .add_start(start, input)?;
+                let settings = layout.services.entry(index).or_default();
+                if settings.start.len() > settings.extra_replicas {
+                    let message = "this service also has a `start` under `services`; name its node \
+                                   in only one place";
+                    return Err((start.spot, PlanErrorKind::Form(message.to_owned())));
+                }
+                settings.add_start(start, input)?;
             }
         }
         Ok(layout)

@@ -21,6 +21,7 @@ use self::event::{PacketDirection, SimulationEvent};
 use self::load_test_clients::LoadTestClients;
 use self::network::{LossyPaths, network};
 use self::slab::Slab;
+use super::ReschedulingScenario;
 use super::initial_placement::{begin, overload_caveat};
 use super::load_test::add_results;
 use super::metrics::{FinishedRequest, RequestStats};
@@ -30,7 +31,7 @@ use super::request_generator::RequestGenerator;
 use super::rescheduler::LoadCounters;
 use super::service_times::ServiceTimeHistogram;
 use super::trial_driver::{PlacementDecider, RunningApplication, TrialDriver};
-use super::{HTTP_HEADER_BYTES, ReschedulingScenario};
+use longhaul_application::HTTP_HEADER_BYTES;
 use longhaul_experiment::kind_traits::{SimulationResult, Trial, TrialClock, TrialError};
 use longhaul_experiment::link_change_event::LinkChangeEvent;
 

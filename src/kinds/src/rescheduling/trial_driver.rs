@@ -146,16 +146,11 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
         placement: Placement,
         clock: TrialClock<'a>,
     ) -> Self {
-        let mut rescheduler = Rescheduler::new(plan.trigger);
-        if !plan.has_revised_moves {
-            rescheduler.header_bytes = 0;
-        }
-
         Self {
             plan,
             topology: trial.id.topology,
             services_and_nodes: ServicesAndNodes::new(plan, trial),
-            rescheduler,
+            rescheduler: Rescheduler::for_scenario(plan),
             decider,
             scheduled_moves: None,
             clock,

@@ -21,6 +21,7 @@ use longhaul_report::plot::PageFormat;
 
 mod first_screen;
 mod lab;
+mod recount;
 
 const HEAD: &str = "apiVersion: longhaul/v1\nname: it\nquestion: Is <b>this</b> & that so?\ntestbed: simulation\n\
                     repetitions: 2\n\

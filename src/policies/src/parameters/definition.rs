@@ -9,6 +9,8 @@ use super::{ParameterError, Value};
 /// Type and bounds of a parameter; bounds are inclusive.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Kind {
+    /// `true` or `false`. The default may be a keyword instead, which leaves the choice to the
+    /// policy.
     Flag,
     /// An integer between two inclusive bounds.
     Count(u64, u64),
@@ -35,6 +37,9 @@ impl Definition {
     pub fn parse(&self, text: &str) -> Result<Value, ParameterError> {
         let trimmed = text.trim();
         let value = match self.kind {
+            Kind::Flag if matches!(self.default, Value::Choice(word) if word == trimmed) => {
+                Some(self.default)
+            }
             Kind::Flag => trimmed.parse().ok().map(Value::Flag),
             Kind::Count(min, max) => parse_in_range(trimmed, min, max).map(Value::Count),
             Kind::Number(min, max) => parse_in_range(trimmed, min, max).map(Value::Number),
@@ -54,7 +59,10 @@ impl Definition {
     /// Describes the valid values.
     pub fn wanted(&self) -> String {
         match self.kind {
-            Kind::Flag => "true or false".to_owned(),
+            Kind::Flag => match self.default {
+                Value::Choice(word) => format!("true, false or {word}"),
+                _ => "true or false".to_owned(),
+            },
             Kind::Count(min, max) => format!("a whole number from {min} to {max}"),
             Kind::Number(min, max) => format!("a number from {min} to {max}"),
             Kind::Time(min, max) => format!("a time from {min} to {max}"),

@@ -5,6 +5,7 @@
 use crate::parameters::{Definition, Kind, Value};
 use longhaul_core::topology::NodeIndex;
 
+use super::anew::{self, ANEW};
 use super::problem::ServiceIndex;
 use super::sequential_scheduling::{Cluster, OneByOne, Scorer, Ties};
 use super::{Policy, Problem, Setting};
@@ -16,22 +17,15 @@ pub(super) const TIES: Definition = Definition {
     default: Value::Choice("lowest"),
 };
 
-pub(super) const ANEW: Definition = Definition {
-    name: "anew",
-    what: "also reschedule running services, as if the cluster were empty",
-    kind: Kind::Flag,
-    default: Value::Flag(false),
-};
-
 pub(super) const POLICY: Policy = Policy {
     name: "kubernetes",
     what: "places each service on the least allocated, most balanced node, ignoring traffic, as \
         Kubernetes does by default",
     parameters: &[ANEW, TIES],
     build: |setting| {
-        Box::new(OneByOne {
+        anew::following(&setting.parameters.clone(), |anew| OneByOne {
             scorer: Kubernetes,
-            anew: setting.parameters.flag(ANEW.name),
+            anew,
             ties: ties(setting),
         })
     },

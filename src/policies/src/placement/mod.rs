@@ -40,6 +40,7 @@
 //! only from its [`Setting`]'s stream, so that the same problem, parameters and seed give the same
 //! placement on every machine. `contract_tests.rs` tests every built-in policy against these rules.
 
+mod anew;
 mod assignment;
 mod branch_and_bound;
 mod check;

@@ -136,7 +136,7 @@ fn reschedule(cluster: &mut Cluster<'_>, service: ServiceIndex) {
 }
 
 /// The `NetMARKS` baseline from the TraDE paper, which moves only the service with the most
-/// outgoing traffic.
+/// outgoing traffic among those that are not pinned.
 #[derive(Debug)]
 struct SingleMoveNetMarks;
 
@@ -147,8 +147,8 @@ impl Placer for SingleMoveNetMarks {
         for edge in problem.edges() {
             called[edge.from] += edge.request as f64 + edge.response as f64;
         }
-        let target =
-            (0..called.len()).max_by(|a, b| called[*a].total_cmp(&called[*b]).then(b.cmp(a)));
+        let movable = (0..called.len()).filter(|service| problem.pinned(*service).is_none());
+        let target = movable.max_by(|a, b| called[*a].total_cmp(&called[*b]).then(b.cmp(a)));
         let placement = match target {
             Some(target) => towards_callees(problem, &start, target),
             None => start,

@@ -1,7 +1,7 @@
 //! Places each service on a random node with enough free capacity.
 
 use super::Policy;
-use super::kubernetes_scorer::ANEW;
+use super::anew::{self, ANEW};
 use super::problem::ServiceIndex;
 use super::sequential_scheduling::{Cluster, OneByOne, Scorer, Ties};
 use longhaul_core::topology::NodeIndex;
@@ -11,9 +11,9 @@ pub(super) const POLICY: Policy = Policy {
     what: "places each service on a random node with enough free capacity",
     parameters: &[ANEW],
     build: |setting| {
-        Box::new(OneByOne {
+        anew::following(&setting.parameters, |anew| OneByOne {
             scorer: UniformScorer,
-            anew: setting.parameters.flag(ANEW.name),
+            anew,
             ties: Ties::Random(Box::new(setting.stream)),
         })
     },

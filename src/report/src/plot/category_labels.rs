@@ -1,26 +1,38 @@
 //! Category labels below a plot, with optional notes. Labels are rotated if they do not fit
-//! horizontally.
+//! horizontally, and are never cut.
 
 use std::f64::consts::FRAC_1_SQRT_2;
 
 use super::heading::MARGIN;
 use super::svg::{AXIS, AXIS_SIZE, GREY, INK, SvgWriter, TICK, TICK_SIZE, TextStyle};
-use super::text_layout::{cut, width, words_fit, wrap};
+use super::text_layout::{width, words_fit, wrap, wrap_whole};
 
-/// Maximum length of a line of text in a rotated label.
-const MAX_ROTATED_WIDTH: f64 = 150.0;
+/// Maximum length of a line of text in a slanted label.
+const MAX_SLANTED_WIDTH: f64 = 150.0;
 /// Maximum number of lines in a horizontal label.
 const MAX_LINES: usize = 3;
 /// Line spacing.
 const LINE: f64 = TICK_SIZE * 1.25;
 const NOTE_SIZE: f64 = TICK_SIZE - 1.0;
+/// Number of categories up to which all are named, in a smaller font if necessary. A figure has at
+/// most this many strategies.
+const MAX_NAMED: usize = 30;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Orientation {
+    Horizontal,
+    Slanted,
+    Vertical,
+}
 
 pub(super) struct CategoryLabels {
     labels: Vec<Label>,
     /// The left and right edges of the plot.
     ends: (f64, f64),
     pub(super) slot: f64,
-    rotated: bool,
+    orientation: Orientation,
+    /// The font size of rotated labels.
+    size: f64,
     /// The height of the labels, excluding the axis title.
     height: f64,
 }
@@ -32,20 +44,43 @@ struct Label {
 }
 
 impl Label {
-    /// Lays out a rotated label. If its wrapped lines do not fit in the width `slot`, uses a single
-    /// line, in which the name is truncated rather than the note.
-    fn rotated(name: &str, note: &str, slot: f64) -> Self {
-        let mut lines = wrap(name, TICK_SIZE, MAX_ROTATED_WIDTH);
-        lines.extend((!note.is_empty()).then(|| cut(note, TICK_SIZE, MAX_ROTATED_WIDTH)));
-        if lines.len() as f64 * LINE > slot * FRAC_1_SQRT_2 {
-            let end = if note.is_empty() {
-                String::new()
-            } else {
-                format!(": {note}")
-            };
-            let available =
-                (MAX_ROTATED_WIDTH - width(&end, TICK_SIZE)).max(MAX_ROTATED_WIDTH / 3.0);
-            lines = vec![cut(name, TICK_SIZE, available) + &end];
+    /// Lays out a horizontal label, if it fits in the width `slot`.
+    fn horizontal(name: &str, note: &str, slot: f64) -> Option<Self> {
+        let available = slot - 6.0;
+        let label = Self {
+            name: wrap(name, TICK_SIZE, available),
+            note: wrap(note, NOTE_SIZE, available),
+        };
+        let fits = words_fit(name, TICK_SIZE, available)
+            && words_fit(note, NOTE_SIZE, available)
+            && label.name.len() <= MAX_LINES;
+        fits.then_some(label)
+    }
+
+    /// Lays out a slanted label that ends at `middle`, if it fits in `slot` and on the page.
+    fn slanted(name: &str, note: &str, slot: f64, middle: f64) -> Option<Self> {
+        let available = MAX_SLANTED_WIDTH.min((middle - LINE) / FRAC_1_SQRT_2);
+        let mut lines = wrap(name, TICK_SIZE, available);
+        lines.extend(wrap(note, TICK_SIZE, available));
+        let fits = words_fit(name, TICK_SIZE, available)
+            && words_fit(note, TICK_SIZE, available)
+            && lines.len() as f64 * LINE <= slot * FRAC_1_SQRT_2;
+        fits.then_some(Self {
+            name: lines,
+            note: Vec::new(),
+        })
+    }
+
+    /// Lays out a vertical label. It takes one long line if several do not fit in `slot`.
+    fn vertical(name: &str, note: &str, slot: f64) -> Self {
+        let text = if note.is_empty() {
+            name.to_owned()
+        } else {
+            format!("{name}: {note}")
+        };
+        let mut lines = wrap_whole(&text, TICK_SIZE, MAX_SLANTED_WIDTH);
+        if lines.len() as f64 * LINE > slot {
+            lines = vec![text];
         }
         Self {
             name: lines,
@@ -53,13 +88,15 @@ impl Label {
         }
     }
 
-    fn height(&self, rotated: bool) -> f64 {
+    fn height(&self, orientation: Orientation, size: f64) -> f64 {
         let lines = (self.name.len() + self.note.len()).max(1) as f64;
-        if !rotated {
-            return TICK_SIZE + LINE * (lines - 1.0);
+        let widths = self.name.iter().map(|line| width(line, size));
+        let longest = widths.fold(0.0, f64::max);
+        match orientation {
+            Orientation::Horizontal => TICK_SIZE + LINE * (lines - 1.0),
+            Orientation::Slanted => (longest + LINE * lines) * FRAC_1_SQRT_2,
+            Orientation::Vertical => longest,
         }
-        let widths = self.name.iter().map(|line| width(line, TICK_SIZE));
-        (widths.fold(0.0, f64::max) + LINE * lines) * FRAC_1_SQRT_2
     }
 }
 
@@ -71,31 +108,39 @@ impl CategoryLabels {
     ) -> Self {
         let names: Vec<(&str, &str)> = names.collect();
         let slot = (ends.1 - ends.0) / names.len().max(1) as f64;
-        let available = slot - 6.0;
-        let rotated = !names.iter().all(|(name, note)| {
-            words_fit(name, TICK_SIZE, available)
-                && words_fit(note, NOTE_SIZE, available)
-                && wrap(name, TICK_SIZE, available).len() <= MAX_LINES
-        });
-        let labels: Vec<Label> = names
+        let horizontal: Option<Vec<Label>> = names
             .iter()
-            .map(|(name, note)| {
-                if rotated {
-                    return Label::rotated(name, note, slot);
-                }
-                Label {
-                    name: wrap(name, TICK_SIZE, available),
-                    note: wrap(note, NOTE_SIZE, available),
-                }
-            })
+            .map(|(name, note)| Label::horizontal(name, note, slot))
             .collect();
-        let heights = labels.iter().map(|label| label.height(rotated));
+        let slanted: Option<Vec<Label>> = (0..)
+            .map(|index| ends.0 + slot * (f64::from(index) + 0.5))
+            .zip(&names)
+            .map(|(middle, (name, note))| Label::slanted(name, note, slot, middle))
+            .collect();
+        let (orientation, labels) = match (horizontal, slanted) {
+            (Some(labels), _) => (Orientation::Horizontal, labels),
+            (None, Some(labels)) => (Orientation::Slanted, labels),
+            (None, None) => {
+                let labels = names
+                    .iter()
+                    .map(|(name, note)| Label::vertical(name, note, slot));
+                (Orientation::Vertical, labels.collect())
+            }
+        };
+
+        let size = if labels.len() <= MAX_NAMED {
+            TICK_SIZE.min(slot)
+        } else {
+            TICK_SIZE
+        };
+        let heights = labels.iter().map(|label| label.height(orientation, size));
         Self {
             height: heights.fold(TICK_SIZE, f64::max),
             labels,
             ends,
             slot,
-            rotated,
+            orientation,
+            size,
         }
     }
 
@@ -117,17 +162,18 @@ impl CategoryLabels {
     /// Returns the step between the labels that are drawn. It is above 1 if they would overlap.
     fn stride(&self) -> usize {
         (1..self.labels.len())
-            .find(|stride| self.slot * *stride as f64 >= TICK_SIZE)
+            .find(|stride| self.slot * *stride as f64 >= self.size)
             .unwrap_or(1)
     }
 
     /// Draws the names below a plot, and the title below them.
     pub(super) fn draw(&self, svg: &mut SvgWriter, bottom: f64, title: &str) {
         for (index, label) in self.labels.iter().enumerate().step_by(self.stride()) {
-            if self.rotated {
-                draw_rotated(svg, &label.name, (self.middle(index), bottom + 7.0));
-            } else {
-                draw_horizontal(svg, label, (self.middle(index), bottom + 8.0));
+            let at = (self.middle(index), bottom + 8.0);
+            match self.orientation {
+                Orientation::Horizontal => draw_horizontal(svg, label, at),
+                Orientation::Slanted => draw_slanted(svg, &label.name, at),
+                Orientation::Vertical => draw_vertical(svg, &label.name, self.size, at),
             }
         }
         let below = bottom + 8.0 + self.height + 6.0 + AXIS_SIZE * 0.8;
@@ -148,16 +194,29 @@ fn draw_horizontal(svg: &mut SvgWriter, label: &Label, (x, top): (f64, f64)) {
     }
 }
 
-/// Draws rotated lines that end below the centre of their slot, each offset to the right of the
+/// Draws slanted lines that end below the centre of their slot, each offset to the right of the
 /// previous one.
-fn draw_rotated(svg: &mut SvgWriter, lines: &[String], (x, top): (f64, f64)) {
+fn draw_slanted(svg: &mut SvgWriter, lines: &[String], (x, top): (f64, f64)) {
     let step = LINE * FRAC_1_SQRT_2;
     let mut x = x + TICK_SIZE * 0.3 - step * (lines.len().saturating_sub(1)) as f64 / 2.0;
-    let mut y = top + TICK_SIZE * 0.5;
+    let mut y = top + TICK_SIZE * 0.4;
     for line in lines {
         svg.text((x, y), TICK.end().rotated(-45.0), line);
         x += step;
         y += step;
+    }
+}
+
+/// Draws vertical lines side by side, centred on their slot.
+fn draw_vertical(svg: &mut SvgWriter, lines: &[String], size: f64, (x, top): (f64, f64)) {
+    let mut x = x + size * 0.3 - LINE * lines.len().saturating_sub(1) as f64 / 2.0;
+    for line in lines {
+        svg.text(
+            (x, top),
+            TextStyle::new(size, INK).end().rotated(-90.0),
+            line,
+        );
+        x += LINE;
     }
 }
 
@@ -172,17 +231,32 @@ mod tests {
             ("QEdgeProxy", "0 of 600"),
         ];
         let long = [("a strategy with a long name", "237 of 600")];
-        for (names, slot, rotated, expected) in [
-            (&names[..], 90.0, false, "least|outstanding|237 of 600"),
-            (&names, 50.0, true, "least outstanding|237 of 600"),
-            (&long, 20.0, true, "a strategy wi…: 237 of 600"),
+        for (names, slot, orientation, expected) in [
+            (
+                &names[..],
+                90.0,
+                Orientation::Horizontal,
+                "least|outstanding|237 of 600",
+            ),
+            (
+                &names,
+                50.0,
+                Orientation::Slanted,
+                "least outstanding|237 of 600",
+            ),
+            (
+                &long,
+                20.0,
+                Orientation::Vertical,
+                "a strategy with a long name: 237 of 600",
+            ),
         ] {
-            let names =
-                CategoryLabels::new(names.iter().copied(), (0.0, slot * names.len() as f64));
+            let ends = (80.0, 80.0 + slot * names.len() as f64);
+            let names = CategoryLabels::new(names.iter().copied(), ends);
             let first = [&names.labels[0].name[..], &names.labels[0].note].concat();
             assert_eq!(
-                (names.rotated, first.join("|").as_str()),
-                (rotated, expected)
+                (names.orientation, first.join("|").as_str()),
+                (orientation, expected)
             );
         }
     }

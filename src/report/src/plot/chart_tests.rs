@@ -274,7 +274,7 @@ fn every_value_is_drawn() {
 
 #[test]
 fn hundreds_of_category_names_are_thinned_out() {
-    let names = bars(&some_bars(340, 2)).matches("rotate(-45").count();
+    let names = bars(&some_bars(340, 2)).matches("rotate(-90").count();
     assert!((30..80).contains(&names), "{names}");
 }
 

@@ -5,13 +5,15 @@ use super::axes::{Axis, PlotArea};
 use super::heading::{Heading, MARGIN};
 use super::legend::BOUND;
 use super::svg::{AXIS, FAINT, GREY, INK, SvgNumber, SvgWriter, TICK, TICK_SIZE};
-use super::text_layout::{cut, width};
+use super::text_layout::{width, wrap_whole};
 use crate::palette::Rgb;
 
 const ROW: f64 = 18.0;
 /// Height of a panel's title.
 const TITLE: f64 = 28.0;
 const MAX_NAME_WIDTH: f64 = 320.0;
+/// Line spacing of a row's name.
+const NAME_LINE: f64 = TICK_SIZE * 1.15;
 const VERDICT_WIDTH: f64 = 90.0;
 const ALARM: Rgb = Rgb(190, 70, 0);
 
@@ -41,7 +43,7 @@ pub fn forest(title: &str, subtitle: &[String], panels: &[ForestPanel]) -> Strin
         .flat_map(|panel| &panel.rows)
         .map(|row| width(&row.name, TICK_SIZE))
         .fold(0.0, f64::max);
-    let height = |panel: &ForestPanel| TITLE + ROW * (panel.rows.len() + 1) as f64;
+    let height = |panel: &ForestPanel| TITLE + ROW + panel.rows.iter().map(row_height).sum::<f64>();
     let mut top = heading.bottom();
     let mut svg = SvgWriter::new(
         PAGE_WIDTH,
@@ -64,8 +66,10 @@ pub fn forest(title: &str, subtitle: &[String], panels: &[ForestPanel]) -> Strin
             GREY,
             "",
         );
-        for (index, row) in panel.rows.iter().enumerate() {
-            draw_row(&mut svg, &area, area.top + ROW * (index as f64 + 0.5), row);
+        let mut y = area.top + ROW / 2.0;
+        for row in &panel.rows {
+            draw_row(&mut svg, &area, y, row);
+            y += row_height(row);
         }
         area.draw_ticks(&mut svg);
         area.draw_x_labels(&mut svg);
@@ -74,14 +78,21 @@ pub fn forest(title: &str, subtitle: &[String], panels: &[ForestPanel]) -> Strin
     svg.finish(title)
 }
 
+fn name_lines(row: &ForestRow) -> Vec<String> {
+    wrap_whole(&row.name, TICK_SIZE, MAX_NAME_WIDTH)
+}
+
+fn row_height(row: &ForestRow) -> f64 {
+    ROW + NAME_LINE * name_lines(row).len().saturating_sub(1) as f64
+}
+
 fn draw_row(svg: &mut SvgWriter, area: &PlotArea, y: f64, row: &ForestRow) {
     let colour = if row.is_alarm { ALARM } else { INK };
     svg.line((area.left, y), (area.right, y), FAINT, "");
-    svg.label(
-        (area.left - 8.0, y),
-        TICK.end(),
-        &cut(&row.name, TICK_SIZE, MAX_NAME_WIDTH),
-    );
+    for (index, line) in name_lines(row).iter().enumerate() {
+        let at = (area.left - 8.0, y + NAME_LINE * index as f64);
+        svg.label(at, TICK.end(), line);
+    }
     svg.label((area.right + 8.0, y), TICK.colour(colour), row.verdict);
     if let Some(tolerance) = row.tolerance {
         let x = area.x(tolerance);

@@ -2,7 +2,7 @@
 
 use super::axes::Axis;
 use super::svg::{GREY, INK, Point, SvgNumber, SvgWriter, TICK, TICK_SIZE};
-use super::text_layout::{cut, width, wrap};
+use super::text_layout::{width, wrap, wrap_whole};
 use super::trial_marks::MarkStyle;
 use crate::palette::{CATEGORY_COUNT, category, sequential};
 
@@ -33,19 +33,29 @@ pub(super) enum LegendSymbol {
 
 /// Legend symbols and their names, arranged in rows.
 pub(super) struct Legend {
-    rows: Vec<Vec<(LegendSymbol, String)>>,
+    /// An entry without a symbol continues the name in the row above.
+    rows: Vec<Vec<(Option<LegendSymbol>, String)>>,
 }
 
 impl Legend {
-    /// Wraps entries into rows of at most `max_width`.
+    /// Wraps entries into rows of at most `max_width`. A longer name takes several rows, as names
+    /// often differ only at their ends.
     pub(super) fn new(
         entries: impl IntoIterator<Item = (LegendSymbol, String)>,
         max_width: f64,
     ) -> Self {
-        let mut rows: Vec<Vec<(LegendSymbol, String)>> = Vec::new();
+        let mut rows: Vec<Vec<_>> = Vec::new();
         let mut used = f64::INFINITY;
         for (key, name) in entries {
-            let name = cut(&name, TICK_SIZE, max_width - KEY);
+            if KEY + width(&name, TICK_SIZE) > max_width {
+                let mut key = Some(key);
+                for line in wrap_whole(&name, TICK_SIZE, max_width - KEY) {
+                    rows.push(vec![(key.take(), line)]);
+                }
+                used = f64::INFINITY;
+                continue;
+            }
+
             let entry_width = KEY + width(&name, TICK_SIZE) + GAP;
             if used + entry_width - GAP > max_width {
                 rows.push(Vec::new());
@@ -53,7 +63,7 @@ impl Legend {
             }
             used += entry_width;
             if let Some(row) = rows.last_mut() {
-                row.push((key, name));
+                row.push((Some(key), name));
             }
         }
         Self { rows }
@@ -69,7 +79,9 @@ impl Legend {
             let y = top + ROW * (index as f64 + 0.5);
             let mut x = left;
             for (symbol, name) in row {
-                draw_key(svg, symbol, (x, y));
+                if let Some(symbol) = symbol {
+                    draw_key(svg, symbol, (x, y));
+                }
                 svg.label((x + KEY - 6.0, y), TICK, name);
                 x += KEY + width(name, TICK_SIZE) + GAP;
             }

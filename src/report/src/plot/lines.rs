@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::axes::{Axis, PlotArea};
+use super::axes::{Axis, AxisScale, PlotArea};
+use super::category_labels::CategoryLabels;
 use super::chart_frame::{ChartFrame, sides};
 use super::legend::{LegendSymbol, dash, draw_marker};
 use super::svg::{AXIS, AXIS_SIZE, GREY, Point, SvgWriter, TICK, TICK_SIZE, path};
@@ -119,6 +120,12 @@ impl LineChart {
         let invalid = self.lines_in(MarkStyle::Invalid);
         let invalid_key =
             (!invalid.is_empty()).then(|| (LegendSymbol::Invalid, "invalid mean".to_owned()));
+        let categories = category_labels(&self.x, sides(&y, height, format));
+        let below = categories
+            .as_ref()
+            .map_or(PlotArea::below(&self.x), |labels| {
+                labels.height(&self.x.title)
+            });
         let (mut svg, area) = ChartFrame {
             format,
             title,
@@ -139,7 +146,7 @@ impl LineChart {
             thresholds: &self.bounds,
             gap: 8.0 + events_height + if panel.is_empty() { 0.0 } else { EVENT_ROW },
             height,
-            below: PlotArea::below(&self.x),
+            below,
         }
         .draw();
         if !panel.is_empty() {
@@ -155,8 +162,18 @@ impl LineChart {
         }
         draw_events(&mut svg, &area, events, &names);
 
+        self.draw_lines(&mut svg, &area, &plain, &invalid);
+        area.draw_ticks(&mut svg);
+        match categories {
+            Some(labels) => labels.draw(&mut svg, area.bottom, &self.x.title),
+            None => area.draw_x_labels(&mut svg),
+        }
+        svg.finish(&self.title.replace('\n', ", "))
+    }
+
+    fn draw_lines(&self, svg: &mut SvgWriter, area: &PlotArea, plain: &[Line], invalid: &[Line]) {
         let offsets = if self.signs {
-            offsets(&plain, &area)
+            offsets(plain, area)
         } else {
             BTreeMap::new()
         };
@@ -165,36 +182,46 @@ impl LineChart {
             PlotArea {
                 left: area.left + offset,
                 right: area.right + offset,
-                ..area
+                ..*area
             }
         };
         for line in &self.lines_in(MarkStyle::Trials) {
-            draw_trials(&mut svg, &area_of(line), line);
+            draw_trials(svg, &area_of(line), line);
         }
-        for line in invalid.iter().chain(&plain) {
+        for line in invalid.iter().chain(plain) {
             if self.signs {
-                draw_error_bars(&mut svg, &area_of(line), line);
+                draw_error_bars(svg, &area_of(line), line);
             } else {
-                draw_band(&mut svg, &area, line);
+                draw_band(svg, area, line);
             }
         }
-        for line in &invalid {
-            draw_invalid_line(&mut svg, &area_of(line), line);
+        for line in invalid {
+            draw_invalid_line(svg, &area_of(line), line);
         }
         for (index, line) in plain.iter().enumerate() {
             let is_covered =
                 self.signs && plain[index + 1..].iter().any(|later| covers(later, line));
             let thickness = if is_covered { 5 } else { 2 };
-            draw_line(&mut svg, &area_of(line), line, self.signs, thickness);
+            draw_line(svg, &area_of(line), line, self.signs, thickness);
         }
-        area.draw_ticks(&mut svg);
-        area.draw_x_labels(&mut svg);
-        svg.finish(&self.title.replace('\n', ", "))
     }
 }
 
-/// Returns the horizontal offset of each category's line, if markers would otherwise hide each
-/// other.
+/// Lays out the names of a categorical axis between the plot's edges.
+fn category_labels(x: &Axis, (left, right): (f64, f64)) -> Option<CategoryLabels> {
+    let AxisScale::Steps(names) = &x.spacing else {
+        return None;
+    };
+    // Each category is centred in a slot, and the outer slots may reach beyond the axis.
+    let (low, high) = x.ends;
+    let edge = |value: f64| left + (value - low) / (high - low) * (right - left);
+    let ends = (edge(-0.5), edge(names.len() as f64 - 0.5));
+    let names = names.iter().map(|name| (name.as_str(), ""));
+    Some(CategoryLabels::new(names, ends))
+}
+
+/// Returns the horizontal offset of each category's line, if markers or error bars would otherwise
+/// hide each other.
 fn offsets(lines: &[Line], area: &PlotArea) -> BTreeMap<usize, f64> {
     let has_overlap = (0..lines.len()).any(|index| {
         lines[..index]
@@ -219,7 +246,8 @@ fn markers_overlap(a: &Line, b: &Line, area: &PlotArea) -> bool {
         && a.points.iter().zip(&b.points).any(|(a, b)| {
             let across = area.x(a.at.0) - area.x(b.at.0);
             let down = area.y(a.at.1) - area.y(b.at.1);
-            across.hypot(down) < MARKER_SIZE
+            let bars_overlap = a.edges.0.1.max(b.edges.0.1) < a.edges.1.1.min(b.edges.1.1);
+            across.hypot(down) < MARKER_SIZE || (across.abs() < MARKER_SIZE && bars_overlap)
         })
 }
 
@@ -357,7 +385,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_moved_apart_only_if_their_markers_overlap() {
+    fn lines_are_moved_apart_only_if_their_marks_overlap() {
         let axis = Axis::over("value", [0.0, 100.0]);
         let area = PlotArea {
             left: 0.0,
@@ -367,15 +395,16 @@ mod tests {
             x: &axis,
             y: &axis,
         };
-        let offsets_at = |heights: [f64; 2]| {
+        let offsets_at = |heights: [f64; 2], range| {
             let lines = [0, 1].map(|category| Line {
                 name: String::new(),
                 category,
-                points: vec![LinePoint::upright(50.0, heights[category], (0.0, 0.0))],
+                points: vec![LinePoint::upright(50.0, heights[category], range)],
             });
             offsets(&lines, &area).into_values().collect::<Vec<_>>()
         };
-        assert_eq!(offsets_at([40.0, 41.0]), [-3.0, 3.0]);
-        assert!(offsets_at([40.0, 60.0]).is_empty());
+        assert_eq!(offsets_at([40.0, 41.0], (0.0, 0.0)), [-3.0, 3.0]);
+        assert_eq!(offsets_at([40.0, 60.0], (30.0, 70.0)), [-3.0, 3.0]);
+        assert!(offsets_at([40.0, 60.0], (0.0, 0.0)).is_empty());
     }
 }

@@ -5,15 +5,17 @@ use super::axes::{Axis, AxisScale, PlotArea};
 use super::heading::{Heading, MARGIN};
 use super::legend::{SCALE_HEIGHT, draw_scale};
 use super::svg::{AXIS, AXIS_SIZE, EscapedXml, Point, SvgNumber, SvgWriter, TICK, TICK_SIZE};
-use super::text_layout::{cut, width};
+use super::text_layout::{cut, width, wrap_whole};
 use crate::number_format::number;
 use crate::palette::sequential;
 
 const BAR: f64 = 26.0;
 const BAR_GAP: f64 = 8.0;
 const PANEL_HEAD: f64 = 30.0;
-/// Maximum width of a bar's name.
+/// Maximum width of a line of a bar's name.
 const MAX_NAME_WIDTH: f64 = 150.0;
+/// Line spacing of a bar's name.
+const NAME_LINE: f64 = TICK_SIZE * 1.15;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct StackedBarChart {
@@ -52,14 +54,19 @@ impl StackedBarChart {
     pub(super) fn draw(&self, format: PageFormat) -> String {
         let bars = self.panels.iter().flat_map(|panel| &panel.bars);
         let names = bars.clone().map(|(name, _)| width(name, TICK_SIZE));
-        let name_width = names.fold(0.0, f64::max).min(MAX_NAME_WIDTH);
+        let name_width = names
+            .fold(0.0, f64::max)
+            .min(MAX_NAME_WIDTH.min(format.width / 3.0));
+        let name_lines = |name: &str| wrap_whole(name, TICK_SIZE, name_width + 1.0);
+        let row = |name: &str| BAR.max(name_lines(name).len() as f64 * NAME_LINE);
         let left = (MARGIN + name_width + 10.0).ceil();
         let right = format.width - MARGIN - 20.0;
         let heading = Heading::on(format, &self.title, &self.subtitle);
         let scale_top = heading.bottom() + 12.0;
         let top = (scale_top + SCALE_HEIGHT).ceil();
         let heads = self.panels.len() as f64 * PANEL_HEAD;
-        let bottom = top + heads + bars.clone().count() as f64 * (BAR + BAR_GAP);
+        let rows: f64 = bars.clone().map(|(name, _)| row(name) + BAR_GAP).sum();
+        let bottom = top + heads + rows;
         let x = Axis::percent("share of requests");
         let mut svg = SvgWriter::new(format.width, bottom + PlotArea::below(&x));
         heading.draw(&mut svg);
@@ -80,10 +87,21 @@ impl StackedBarChart {
             svg.text((MARGIN, y + 19.0), AXIS, &title);
             y += PANEL_HEAD;
             for (name, segments) in &panel.bars {
-                let name = cut(name, TICK_SIZE, MAX_NAME_WIDTH);
-                svg.label((left - 8.0, y + BAR / 2.0), TICK.end(), &name);
-                draw_parts(&mut svg, segments, max_shade, (left, right), y);
-                y += BAR + BAR_GAP;
+                let middle = y + row(name) / 2.0;
+                let lines = name_lines(name);
+                let first = middle - NAME_LINE * (lines.len() as f64 - 1.0) / 2.0;
+                for (index, line) in lines.iter().enumerate() {
+                    let at = (left - 8.0, first + NAME_LINE * index as f64);
+                    svg.label(at, TICK.end(), line);
+                }
+                draw_parts(
+                    &mut svg,
+                    segments,
+                    max_shade,
+                    (left, right),
+                    middle - BAR / 2.0,
+                );
+                y += row(name) + BAR_GAP;
             }
         }
         let area = PlotArea {

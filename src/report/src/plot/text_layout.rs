@@ -65,6 +65,25 @@ pub(super) fn wrap(text: &str, size: f64, max_width: f64) -> Vec<String> {
     lines
 }
 
+/// Like [`wrap`], but continues an overlong word on the next line, so that no character is lost.
+pub(super) fn wrap_whole(text: &str, size: f64, max_width: f64) -> Vec<String> {
+    let mut broken = String::new();
+    let mut used = 0.0;
+    for c in text.chars() {
+        let own = char_width(c) * size;
+        if c.is_whitespace() {
+            used = 0.0;
+        } else if used > 0.0 && used + own > max_width {
+            broken.push(' ');
+            used = own;
+        } else {
+            used += own;
+        }
+        broken.push(c);
+    }
+    wrap(&broken, size, max_width)
+}
+
 /// Returns `true` if every word of `text` fits `max_width`.
 pub(super) fn words_fit(text: &str, size: f64, max_width: f64) -> bool {
     text.split_whitespace()
@@ -82,6 +101,9 @@ mod tests {
             ["one two", "three"]
         );
         assert!(wrap("", 10.0, 50.0).is_empty());
+        let whole = wrap_whole("an extraordinarily-long-name", 10.0, 60.0);
+        assert!(whole.iter().all(|line| width(line, 10.0) <= 60.0));
+        assert_eq!(whole.concat(), "anextraordinarily-long-name");
         let label = "balancing.clients.each";
         assert_eq!(
             cut_path(label, 10.0, width("…clients.each", 10.0)),

@@ -1,12 +1,10 @@
 //! Combines the findings at the points of a sweep.
 
 use super::judgement::{JudgedPoint, Verdict, VerdictWithEvidence};
-
-/// Maximum number of further points that the text of a verdict names.
-const MAX_NAMED: usize = 24;
+use crate::run::occurrences;
 
 /// Adds to a combined finding the points that are unclear or disagree with it, unless it names them
-/// already.
+/// already. Several points with the same verdict are counted.
 pub(super) fn name_exceptions<'a>(
     result: &mut VerdictWithEvidence,
     points: impl Iterator<Item = &'a JudgedPoint>,
@@ -16,24 +14,30 @@ pub(super) fn name_exceptions<'a>(
         Verdict::NotHeld => result.verdict != Verdict::NotHeld,
         verdict => verdict.confirms() && result.verdict == Verdict::NotHeld,
     };
-    let mut names: Vec<String> = points
+    let exceptions: Vec<&JudgedPoint> = points
         .filter(is_exception)
         .filter(|point| !result.named_points.contains(&point.at))
-        .map(|point| match point.verdict {
-            Verdict::Unclear if point.reversed => {
-                format!(
-                    "; unclear at {}, where the result points the other way",
-                    point.at
-                )
-            }
-            verdict => format!("; {} at {}", verdict.word(), point.at),
-        })
         .collect();
-    if let Some(more @ 1..) = names.len().checked_sub(MAX_NAMED) {
-        names.truncate(MAX_NAMED);
-        names.push(format!("; verdicts.json has {more} more such points"));
+
+    for (word, count) in occurrences(exceptions.iter().map(|point| point.verdict.word())) {
+        let mut same = exceptions
+            .iter()
+            .filter(|point| point.verdict.word() == word);
+        let reversed = same
+            .clone()
+            .filter(|point| point.verdict == Verdict::Unclear && point.reversed)
+            .count();
+        let place = match same.next() {
+            Some(point) if count == 1 => point.at.clone(),
+            _ => format!("{count} other points"),
+        };
+        let direction = match reversed {
+            0 => String::new(),
+            _ if reversed == count => ", where the result points the other way".to_owned(),
+            _ => format!(", at {reversed} of which the result points the other way"),
+        };
+        result.seen = format!("{}; {word} at {place}{direction}", result.seen);
     }
-    result.seen.extend(names);
 }
 
 /// Returns the best finding, for a claim of "up to". Failed or empty trials at any point leave it
@@ -234,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn every_unclear_or_contrary_point_is_named() {
+    fn unclear_and_contrary_points_are_named_or_counted() {
         let points = [
             ("a", Held, false),
             ("b", NotHeld, true),
@@ -253,7 +257,7 @@ mod tests {
         name_exceptions(&mut verdict, points.iter());
         assert_eq!(
             verdict.seen,
-            "so; not held at b: so; not held at c; unclear at d; unclear at e, where the result points the other way"
+            "so; not held at b: so; not held at c; unclear at 2 other points, at 1 of which the result points the other way"
         );
     }
 }

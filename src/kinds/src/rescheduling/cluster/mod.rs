@@ -290,6 +290,7 @@ impl ClusterScenario {
             load_test: LoadTest::default(),
             draws_order: initial == InitialPlacement::Spread && input.draws_order(),
             has_revised_moves: true,
+            counts_timeouts: false,
             duration,
             warm_up,
             file: names.join(", "),

@@ -169,3 +169,87 @@ claims:
         ],
     );
 }
+
+/// Returns the last line of a run's output.
+fn last_line(plan: &str) -> String {
+    let folder = tempfile::tempdir().expect("a folder");
+    run_plan(plan, usize::MAX, folder.path());
+    let (directory, description) = RunDirectory::existing(folder.path()).expect("a run");
+    let report = make(&directory, &description).expect("a report");
+    report.answer().pop().expect("an answer").text
+}
+
+#[test]
+fn last_line_ranks_the_strategies_and_counts_the_claims() {
+    let plan = BARE
+        .replace("{name: only, policy: round-robin}", "{name: any, policy: round-robin}, {name: near, policy: proximity, parameters: {alpha: 1, nearest: true}}")
+        .replace("on: [n1]", "on: [n1, n2]")
+        + "claims: [{says: fast, metric: p90, of: any, atMost: 1s, invariant: true}]\n";
+    let sweep = |delays: &str| {
+        last_line(&format!(
+            "{plan}sweep: [{{label: delay, vary: topologies.0.uniform.delay, over: [{delays}]}}]\n"
+        ))
+    };
+
+    assert_has(
+        &last_line(&plan),
+        &[": near 2.", " ms, any 42.0 ms; claims: 1 held"],
+    );
+    assert_has(
+        &sweep("20ms, 70ms"),
+        &[
+            " for delay 20ms: near 2.",
+            "any 42.0 ms; for delay 70ms: near 2.",
+        ],
+    );
+    assert_has(
+        &sweep("20ms, 30ms, 40ms, 50ms, 70ms"),
+        &[
+            " in 5 cases: near 2.",
+            ", any 42.0 ms to 142.0 ms; claims: 1 held",
+        ],
+    );
+}
+
+#[test]
+fn copies_of_trials_are_not_counted() {
+    let (terminal, _) =
+        outputs("sweep: [{vary: topologies.0.uniform.delay, over: [20ms, 70ms]}]\n");
+    assert_has(&terminal, &["it (2 of 2 trials)"]);
+}
+
+#[test]
+fn claim_that_nothing_could_violate_is_unclear() {
+    let domains = "apiVersion: longhaul/v1
+name: it
+testbed: simulation
+topologies: [{uniform: {nodes: 3, delay: 5ms}}]
+strategies: [{policy: dreams}]
+claims: [{says: no decision is lost, metric: lost, of: dreams, atMost: 0, invariant: true}]
+domains:
+  application: {generated: {each: 4, links: 2}}
+  duration: 10s
+  propose: {every: 1s, timeout: 1s}
+";
+    let placement = "apiVersion: longhaul/v1
+name: it
+testbed: simulation
+topologies: [{uniform: {nodes: 3, delay: 5ms}}]
+strategies: [{policy: stay}]
+claims: [{says: optimal, metric: ratio, of: stay, atMost: 1.05, invariant: true}]
+placement:
+  services: {generated: {services: 5, callers: 2, kilobytes: 10, cpu: 100}}
+  nodes: {slack: 2}
+";
+    for (plan, verdict) in [
+        (domains.to_owned(), "1 held"),
+        (
+            format!("{domains}  limits: [{{least: 4, most: 4}}]\n"),
+            "1 unclear",
+        ),
+        (placement.to_owned(), "1 held"),
+        (placement.replace("delay: 5ms", "delay: 0ms"), "1 unclear"),
+    ] {
+        assert_has(&last_line(&plan), &[verdict]);
+    }
+}

@@ -1,7 +1,8 @@
 //! The parameters that all plug-ins have.
 
 use crate::parameters::{Definition, Kind, Value};
-use crate::placement::kubernetes_scorer::{ANEW, TIES};
+use crate::placement::anew::ANEW;
+use crate::placement::kubernetes_scorer::TIES;
 use longhaul_core::units::Span;
 
 pub(super) const MODE: Definition = Definition {

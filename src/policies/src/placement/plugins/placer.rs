@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::placement::kubernetes_scorer::{ANEW, ties};
+use crate::placement::anew;
+use crate::placement::kubernetes_scorer::ties;
 use crate::placement::problem::ServiceIndex;
 use crate::placement::sequential_scheduling::{Cluster, OneByOne};
 use crate::placement::{Placed, Placer, Problem, Setting, TimeUp};
@@ -12,9 +13,9 @@ use super::{GroupPlan, GroupScheduler, Plugin};
 
 /// Builds the placer that the `mode` parameter selects.
 pub(super) fn placer(plugin: &Plugin, setting: Setting) -> Box<dyn Placer> {
-    let anew = setting.parameters.flag(ANEW.name);
-    if setting.parameters.choice(MODE.name) == "group" {
-        return Box::new(GroupPlacer {
+    let parameters = setting.parameters.clone();
+    if parameters.choice(MODE.name) == "group" {
+        return anew::following(&parameters, |anew| GroupPlacer {
             scheduler: (plugin.group)(setting),
             anew,
         });
@@ -23,10 +24,10 @@ pub(super) fn placer(plugin: &Plugin, setting: Setting) -> Box<dyn Placer> {
     let mut tie_rng = setting.stream.clone();
     tie_rng.set_stream(tie_rng.get_stream().wrapping_add(1));
     let ties = ties(Setting {
-        parameters: setting.parameters.clone(),
+        parameters: parameters.clone(),
         stream: tie_rng,
     });
-    Box::new(OneByOne {
+    anew::following(&parameters, |anew| OneByOne {
         scorer: (plugin.scorer)(setting),
         anew,
         ties,

@@ -45,12 +45,29 @@ pub enum Reason {
 pub struct Trigger {
     rule: Rule,
     fired: Option<Moment>,
+    /// The response time with which a failed request counts, if it counts at all.
+    timeout: Option<Span>,
 }
 
 impl Trigger {
     /// Creates a trigger that has not fired yet.
     pub fn new(rule: Rule) -> Self {
-        Self { rule, fired: None }
+        Self {
+            rule,
+            fired: None,
+            timeout: None,
+        }
+    }
+
+    /// Makes each failed request count as a response that took `timeout`. The trigger then also
+    /// fires if all requests fail.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_timeout(self, timeout: Span) -> Self {
+        Self {
+            timeout: Some(timeout),
+            ..self
+        }
     }
 
     /// Checks the request statistics up to `now` and returns the reason to compute a new placement,
@@ -67,10 +84,16 @@ impl Trigger {
 
     fn reason(&self, seen: Seen) -> Option<Reason> {
         let share = seen.failed as f64 / (seen.failed + seen.good).max(1) as f64;
-        if share > self.rule.errors {
+        let is_down = self.timeout.is_some() && seen.good == 0 && seen.failed > 0;
+        if share > self.rule.errors || is_down {
             return Some(Reason::Failing(share));
         }
-        let mean = Span::from_nanos(seen.time.as_nanos().checked_div(seen.good)?);
+
+        let (count, waited) = self.timeout.map_or((0, 0), |timeout| {
+            (seen.failed, timeout.as_nanos().saturating_mul(seen.failed))
+        });
+        let total = seen.time.as_nanos().saturating_add(waited);
+        let mean = Span::from_nanos(total.checked_div(seen.good + count)?);
         (mean > self.rule.target).then_some(Reason::Slow(mean))
     }
 
@@ -118,6 +141,26 @@ mod tests {
         // A dead service returns only errors, which the paper's mean ignores.
         assert_eq!(first_look(seen(0, 10, 0)), Some(Reason::Failing(1.0)));
         assert_eq!(first_look(seen(95, 5, 1)), None);
+    }
+
+    #[test]
+    fn failed_requests_count_with_the_timeout() {
+        let rule = Rule {
+            errors: 1.0,
+            ..trigger().rule
+        };
+        for (seen, expected) in [
+            (seen(99, 1, 100), None),
+            (
+                seen(90, 10, 100),
+                Some(Reason::Slow(Span::from_millis(390))),
+            ),
+            (seen(0, 10, 0), Some(Reason::Failing(1.0))),
+            (Seen::default(), None),
+        ] {
+            let mut trigger = Trigger::new(rule).with_timeout(Span::from_secs(3));
+            assert_eq!(trigger.look(Moment::START, seen), expected, "{seen:?}");
+        }
     }
 
     #[test]
