@@ -131,7 +131,7 @@ during a measurement, a replay or a load, and 1 during `run`.")]
 pub struct Cli {
     #[command(subcommand)]
     command: CliCommand,
-    /// Print all details, and log each step to standard error; -vv logs more
+    /// Print all details; -vv also logs each step to standard error, -vvv more
     #[arg(short, long, global = true, action = clap::ArgAction::Count, display_order = 998)]
     verbose: u8,
     /// Print only data, warnings and failures

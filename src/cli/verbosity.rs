@@ -9,7 +9,7 @@ use longhaul_console::output::{self, Level};
 use longhaul_core::log::{self, Verbosity};
 use longhaul_core::{host_info, program};
 
-/// Sets the level of the output, and starts the log of a command that has `count` times `-v`.
+/// Sets the level of the output, and starts the log if `-v` is given `count` times, at least twice.
 pub(super) fn start(
     count: u8,
     is_quiet: bool,

@@ -28,8 +28,7 @@ fn check_paths(layout: Layout, count: usize, first_addresses: &[&str]) {
             assert_line(&printed, &["h1: ", address]);
         }
         for bridge in ["172.17.0.1 on", "172.18.0.1 on"] {
-            let mut lines = printed.lines().filter(|line| !line.contains(" DEBUG "));
-            assert!(!lines.any(|line| line.contains(bridge)), "{printed}");
+            assert!(!printed.contains(bridge), "{printed}");
         }
         if is_user_mode_linux() {
             let qdiscs = site.qdiscs(0);

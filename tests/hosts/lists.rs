@@ -103,7 +103,7 @@ fn ansible_inventories_name_the_same_hosts() {
 
         let printed = run(
             &fixture,
-            "$0 -vv set --hosts site/hosts web db --delay 30ms",
+            "$0 -vvv set --hosts site/hosts web db --delay 30ms",
             0,
         );
         assert!(!printed.contains("hunter2"), "{printed}");

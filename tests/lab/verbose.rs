@@ -1,4 +1,4 @@
-//! Tests what `-v` shows, and what it must not show or change.
+//! Tests what the log of `-vv` shows, and what it must not show or change.
 
 use longhaul_harness::{skip_without_namespaces, wait_until};
 
@@ -32,7 +32,7 @@ fn each_command_gets_the_lines_of_agents_at_its_own_level() {
     let user = prepared_user();
     logged(
         &user,
-        "lab up net.csv --detach -v",
+        "lab up net.csv --detach -vv",
         &[
             "started: longhaul lab-holder",
             "[lab] netlink: ",
@@ -41,20 +41,21 @@ fn each_command_gets_the_lines_of_agents_at_its_own_level() {
         ],
     );
     assert_eq!(logged(&user, "set a b --delay 2ms", &[]), "");
+    assert_eq!(logged(&user, "-v set a b --delay 3ms", &[]), "");
     assert_eq!(
-        user.succeed(&["lab", "list", "-v"]),
+        user.succeed(&["lab", "list", "-vv"]),
         user.succeed(&["lab", "list"])
     );
     let log = logged(
         &user,
-        "-v set a b --delay 77ms --for 1s",
+        "-vv set a b --delay 77ms --for 1s",
         &["using lab `net`, as it is the only one", "[a] backend "],
     );
     assert!(!log.contains("TRACE"), "{log}");
     wait_until("the change has ended", || {
         !user.succeed(&["status"]).contains("77ms")
     });
-    logged(&user, "clear -vv", &["TRACE", "[b] netlink: "]);
+    logged(&user, "clear -vvv", &["TRACE", "[b] netlink: "]);
     logged(&user, "lab down", &[]);
 }
 
@@ -67,7 +68,7 @@ fn wrapped_program_keeps_its_own_option_and_variables() {
     assert!(!describe(&output).contains("DEBUG"));
     let script = "env | cut -d = -f 1 | sort";
     assert_eq!(
-        user.succeed(&["wrap", "-vv", "--rtt", "1ms", "--", "sh", "-c", script]),
+        user.succeed(&["wrap", "-vvv", "--rtt", "1ms", "--", "sh", "-c", script]),
         user.succeed(&["wrap", "--rtt", "1ms", "--", "sh", "-c", script]),
     );
 }
@@ -85,24 +86,24 @@ fn children_and_phases_are_logged_without_secrets() {
     );
     let ended = &["ended after ", "(exit status: 0): true <hidden>"];
     for (command, expected) in [
-        ("-vv wrap --rtt 1ms -- true hunter2", ended),
+        ("-vvv wrap --rtt 1ms -- true hunter2", ended),
         (
-            "-vv lab run lab.yaml -- true",
+            "-vvv lab run lab.yaml -- true",
             &["program{name=", "started: longhaul "],
         ),
         (
-            "-vv lab run net.csv -- ./longhaul lab exec -vv a -- true hunter2",
+            "-vvv lab run net.csv -- ./longhaul lab exec -vvv a -- true hunter2",
             ended,
         ),
         (
-            "-vv run plan.yaml",
+            "-vvv run plan.yaml",
             &[
                 "trial{id=p0-t0-r0-s0}: starting the load",
                 "applied the event of 0.2 s",
             ],
         ),
         (
-            "-v doctor",
+            "-vv doctor",
             &["longhaul doctor", "trying the kernel's features"],
         ),
     ] {

@@ -85,7 +85,7 @@ fn argument_hint(command: &[&str], argument: &str) -> Option<&'static str> {
             "name the nodes without an option, as in `paris tokyo`"
         }
         (["lab", "exec"], "-i" | "-t") => "leave it out; the command keeps this terminal",
-        (_, "--debug") => "for a detailed log, use -v or -vv",
+        (_, "--debug") => "for a detailed log, use -vv or -vvv",
         (["measure", ..], "--every") => "to measure repeatedly, use `longhaul watch --every`",
         (_, "--lab") => "to choose one of several running labs, use --name",
         _ => return None,
@@ -148,7 +148,7 @@ pub(in crate::cli) fn with_hint(mut error: clap::Error, arguments: &[OsString]) 
         .iter()
         .skip(1)
         .map_while(|word| word.to_str())
-        .skip_while(|word| ["-v", "-vv", "--verbose", "-q", "--quiet"].contains(word))
+        .skip_while(|word| ["-v", "-vv", "-vvv", "--verbose", "-q", "--quiet"].contains(word))
         .collect();
     let command = &words[..words.len().min(2)];
     let subject = error

@@ -99,7 +99,7 @@ impl LineSchedule {
     }
 }
 
-/// Progress in whole lines, for `-v`, whose log would break a bar.
+/// Progress in whole lines, for `-v`, which has no bar.
 struct ProgressLog {
     count: usize,
     started: Instant,

@@ -187,16 +187,16 @@ fn unique_name() -> String {
     format!("verify-{}-{:08x}", std::process::id(), now.subsec_nanos())
 }
 
-/// Logs the expected duration, as `-v` has no progress bar.
+/// Prints the expected duration, as `-v` has no progress bar.
 fn announce_duration(args: &VerifyArgs, matrix: &DelayMatrix) {
     let cpus = std::thread::available_parallelism().map_or(1, NonZero::get);
     let duration = expected_duration(matrix.len(), args.probes.options(matrix), cpus);
-    tracing::debug!(
+    longhaul_console::output::eprint([Message::detail(format!(
         "verifying {} paths with {} probes each; this takes about {} s",
         matrix.len() * matrix.len().saturating_sub(1),
         args.probes.probes(matrix),
         duration.as_secs()
-    );
+    ))]);
 }
 
 /// Verifies `intended` on `subject`. The trial is `None` if it was interrupted before the delays

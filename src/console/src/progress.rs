@@ -12,9 +12,10 @@ use longhaul_core::sanitize::OneLine;
 /// Redraw interval.
 const TICK: Duration = Duration::from_millis(100);
 
-/// Returns where to draw. Lines of the log would break a progress line.
+/// Returns where to draw. Lines of the log or of `-v` would break a progress line.
 fn draw_target() -> ProgressDrawTarget {
-    if tracing::enabled!(tracing::Level::DEBUG) || crate::output::is_quiet() {
+    let has_lines = tracing::enabled!(tracing::Level::DEBUG) || crate::output::is_verbose();
+    if has_lines || crate::output::is_quiet() {
         ProgressDrawTarget::hidden()
     } else {
         ProgressDrawTarget::stderr()

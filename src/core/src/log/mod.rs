@@ -1,7 +1,7 @@
 //! Logging through `tracing`.
 //!
-//! `-v` shows the level `debug`: child processes, changes to the kernel, choices, phases, and
-//! errors that do not stop a command. `-vv` adds `trace`: queries and messages. Nothing is logged
+//! `-vv` shows the level `debug`: child processes, changes to the kernel, choices, phases, and
+//! errors that do not stop a command. `-vvv` adds `trace`: queries and messages. Nothing is logged
 //! per packet, and users' arguments, variables and headers stay out, as they may hold secrets.
 
 mod capture;
@@ -35,8 +35,8 @@ impl Verbosity {
     /// Returns the verbosity for `count` times `-v`.
     pub const fn from_count(count: u8) -> Option<Self> {
         match count {
-            0 => None,
-            1 => Some(Self::Debug),
+            0 | 1 => None,
+            2 => Some(Self::Debug),
             _ => Some(Self::Trace),
         }
     }
@@ -52,8 +52,8 @@ impl Verbosity {
     /// Returns the option that selects this verbosity in a helper process.
     pub const fn option(self) -> &'static str {
         match self {
-            Self::Debug => "-v",
-            Self::Trace => "-vv",
+            Self::Debug => "-vv",
+            Self::Trace => "-vvv",
         }
     }
 

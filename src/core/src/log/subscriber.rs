@@ -1,4 +1,4 @@
-//! Writes the log to standard error, as `-v` and `RUST_LOG` select it.
+//! Writes the log to standard error, as `-vv` and `RUST_LOG` select it.
 
 use std::io::Write;
 use std::sync::OnceLock;
@@ -20,7 +20,7 @@ const FILTER_VAR: &str = "RUST_LOG";
 /// Environment variable that selects the log format; `json` writes one JSON object per line.
 const FORMAT_VAR: &str = "LONGHAUL_LOG";
 
-/// The level of `-v`. The log may start before the arguments are parsed.
+/// The level of `-vv`. The log may start before the arguments are parsed.
 static VERBOSITY: OnceLock<Verbosity> = OnceLock::new();
 
 /// Starts the log if `RUST_LOG` is set. An invalid filter is reported, and the program continues.
