@@ -58,12 +58,12 @@ claims:
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
     says: "the managers reach 395 by themselves"
     reported: "395, after a start at 630"
-    deviation: "managers have the views of the authors' published example"
+    deviation: "the paper has both declared and accurate views; those of the authors' example already name the two final domains"
     metric: cut
     of: Virginia first
     between: [395, 395]
-    invariant: true
-    at: {views: declared}
+    assume: deterministic
+    at: everywhere
   - id: D4
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
     says: "a short election follows the failure of the leader"
@@ -93,19 +93,13 @@ claims:
   - id: D17
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section III"}
     says: "metrics are processed within their domain, which limits the exposure of data"
+    reported: "argued, not measured"
     notTestable: "a design principle; longhaul's managers all have the affinities in their configuration"
   - id: D18
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-A"}
     says: "slightly stale data are acceptable for decisions"
     notTestable: "views are either accurate or permanently wrong here; none lags behind"
   # longhaul's own questions.
-  - id: D3
-    says: "managers reach 395 with accurate views too, if Virginia leads first"
-    metric: cut
-    of: Virginia first
-    between: [395, 395]
-    invariant: true
-    at: {views: accurate}
   - id: D14
     says: "with the default constants, managers refuse at least one proposal in the example of ten services"
     metric: rejected

@@ -41,6 +41,7 @@ claims:
   - id: D9
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-B1, figure 3"}
     says: "the mean registration time grows sub-linearly with the number of managers"
+    reported: "sub-linear from 3 to 20 managers"
     notTestable: "the paper's managers spread the news by random gossip; a manager of longhaul contacts all peers directly"
   - id: D10
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-B2, figure 4"}
@@ -49,6 +50,7 @@ claims:
   - id: D10
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-B2, figure 4"}
     says: "the time of a vote grows sub-linearly with the number of managers"
+    reported: "643 ms with 3 managers, 1,054 ms with 20"
     notTestable: "a simulated leader takes no time to process votes, so their time cannot grow with their number"
   - id: D11
     source: {paper: "DREAMS, arXiv 2509.07497", place: "section V-B2, figure 4"}

@@ -77,6 +77,7 @@ claims:
   - id: M6
     source: {paper: "Mesh scheduling study, arXiv 2510.11189", place: "section I"}
     says: "sidecars are faster than the central scheduler under high load"
+    reported: "a figure without times"
     deviation: "a central decision is assumed to take 2 ms and a sidecar 1 ms"
     metric: makespan
     of: sidecars

@@ -60,6 +60,7 @@ claims:
   - id: Q12
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-D2, figure 11"}
     says: "QEdgeProxy recovers better than Dec-SARSA"
+    reported: "about 90 % against about 80 %"
     deviation: "a service time of 5 to 6 ms is assumed"
     metric: finalOk
     of: QEdgeProxy

@@ -83,7 +83,19 @@ claims:
     assume: normal
   - id: Q4
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B1, figure 3"}
+    says: "QEdgeProxy satisfies more clients than proxy-mity 1.0"
+    reported: "95 to 100 % against fewer than 50 %"
+    deviation: "a service time of 5 to 6 ms is assumed"
+    metric: clientsOk
+    of: QEdgeProxy
+    above: proxy-mity 1.0
+    at: everywhere
+    ours: ["QEdgeProxy's formulas (reconstructed) and defaults (tuned in this simulation)", "the service time and the cities"]
+    assume: normal
+  - id: Q4
+    source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B1, figure 3"}
     says: "QEdgeProxy satisfies more clients than Dec-SARSA"
+    reported: "95 to 100 % against 70 to 90 %"
     deviation: "a service time of 5 to 6 ms is assumed"
     metric: clientsOk
     of: QEdgeProxy
@@ -104,6 +116,7 @@ claims:
   - id: Q5
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B2, figure 4"}
     says: "QEdgeProxy spreads requests more evenly than proxy-mity 1.0"
+    reported: "a more balanced distribution"
     deviation: "a service time of 5 to 6 ms is assumed"
     metric: jain
     of: QEdgeProxy

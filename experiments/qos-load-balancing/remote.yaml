@@ -34,7 +34,6 @@ claims:
   - id: Q8
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-C3"}
     says: "with QEdgeProxy, an instance that only its own node reaches in time gets about 40 requests/s"
-    reported: "40 requests/s"
     deviation: "one topology, with service times of 5.5 and 6 ms, 1 and 1.5 times our distances, and two values of Dec-SARSA's ε"
     metric: leastRequests
     of: QEdgeProxy
@@ -45,7 +44,6 @@ claims:
   - id: Q5
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B2, figure 4"}
     says: "QEdgeProxy spreads requests with a Jain index of 0.85 to 0.9"
-    reported: "0.85 to 0.9"
     deviation: "one topology, with service times of 5.5 and 6 ms, 1 and 1.5 times our distances, and two values of Dec-SARSA's ε"
     metric: jain
     of: QEdgeProxy
@@ -66,6 +64,7 @@ claims:
   - id: Q5
     source: {paper: "QEdgeProxy, arXiv 2512.18915", place: "section VII-B2, figure 4"}
     says: "QEdgeProxy spreads requests slightly more evenly than Dec-SARSA"
+    reported: "Jain indices of 0.85 to 0.9 for both"
     deviation: "one topology, with service times of 5.5 and 6 ms, 1 and 1.5 times our distances, and two values of Dec-SARSA's ε"
     metric: jain
     of: QEdgeProxy

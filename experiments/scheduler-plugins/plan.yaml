@@ -69,10 +69,12 @@ claims:
   - id: N2
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 5"}
     says: "the time of ILP and SA grows exponentially"
+    reported: "a figure without numbers"
     notTestable: "four cluster sizes cannot tell an exponential from a power; the report has the time at each"
   - id: N3
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 3"}
     says: "ACO takes nearly the same time on any cluster"
+    reported: "a figure without numbers"
     notTestable: "the study times a plugin inside kube-scheduler; longhaul's ACO alone takes a few milliseconds, and a scheduler's own time could hide their growth (see our question N3)"
   - id: N4
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 3"}
@@ -86,16 +88,21 @@ claims:
     topology: 4 x 20
     relativeTo: 3 x 5
     ours: ["the numbers of pods, the score's latency term, and placing a group at once"]
-  # ILP's placements are not judged: our program for a whole group omits the delays within it.
+  - id: N5
+    source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 5"}
+    says: "ILP finds better placements than ACO and NSGA-II"
+    reported: "a figure without numbers"
+    notTestable: "our program for a whole group omits the delays within it, and places worse than both"
   # The result depends on how much of the group a plugin places at once, so both readings are listed.
   - id: N5
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 4"}
-    says: "SA finds better placements than ACO"
+    says: "SA finds better placements than ACO that places pod by pod"
+    reported: "a figure without numbers"
     notTestable: "both reach the least possible delay, 0.7 ms, so this scenario cannot rank them"
-    deviation: "ACO places pod by pod"
   - id: N5
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 4"}
-    says: "SA finds better placements than ACO"
+    says: "SA finds better placements than ACO that places the group at once"
+    reported: "a figure without numbers"
     deviation: "judged by the delay between pods; SA places the group at once, and so does ACO; only SA starts from the best score pod by pod"
     metric: latency
     of: SA
@@ -104,12 +111,13 @@ claims:
     ours: ["the numbers of pods, the score's latency term, and placing a group at once", "ACO's 10 ants and 20 iterations"]
   - id: N5
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 4"}
-    says: "SA finds better placements than NSGA-II"
+    says: "SA finds better placements than NSGA-II that places pod by pod"
+    reported: "a figure without numbers"
     notTestable: "both reach the least possible delay, 0.7 ms, so this scenario cannot rank them"
-    deviation: "NSGA-II places pod by pod"
   - id: N5
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 3.2, figure 4"}
-    says: "SA finds better placements than NSGA-II"
+    says: "SA finds better placements than NSGA-II that places the group at once"
+    reported: "a figure without numbers"
     deviation: "judged by the delay between pods; SA places the group at once, and so does NSGA-II; only SA starts from the best score pod by pod"
     metric: latency
     of: SA
@@ -123,6 +131,7 @@ claims:
   - id: N8
     source: {paper: "Network-aware scheduler study, Computers 14(4):114", place: "section 5"}
     says: "the quality of the solutions of ACO and NSGA-II varies notably"
+    reported: "a figure without numbers"
     notTestable: "claims compare means; the report has each repetition"
   # longhaul's own questions.
   - id: N3

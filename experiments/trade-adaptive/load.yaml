@@ -34,7 +34,7 @@ timeline:
   - {at: 90s, label: light, do: {matrix: ../../matrices/trade-light.csv}}
 
 sweep:
-  # The paper does not give the services' requests, so fewer of them may fit on its nodes than on ours.
+  # The requests for CPU are those of the authors' manifests. On smaller nodes, fewer services fit together.
   - {vary: rescheduling.nodes.cpu, label: millicores, over: [4000, 1000]}
   - {vary: topologies.0.rate, label: links, over: [16gbit, 20mbit]}
   - {vary: rescheduling.load.rate, label: load, over: [50/s, 100/s, 200/s]}
@@ -46,8 +46,7 @@ claims:
   - id: T10
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
     says: "compose-post is faster with TraDE than with NetMARKS at every load"
-    reported: "up to 12.3 % less time (0.88 times)"
-    deviation: "synthetic services, so any gain of 1 % or more counts; a mixed load of 50 to 200 requests/s, a target of 170 ms, and delays that change every 30 s"
+    deviation: "the paper reports up to 12.3 % less time (0.88 times); synthetic services, so any gain of 1 % or more counts; a mixed load of 50 to 200 requests/s, a target of 170 ms, and delays that change every 30 s"
     metric: meanTime
     request: compose-post
     of: TraDE
@@ -70,8 +69,7 @@ claims:
   - id: T10
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
     says: "read-home-timeline is faster with TraDE than with NetMARKS at every load"
-    reported: "up to 25.8 % less time (0.74 times)"
-    deviation: "synthetic services, so any gain of 1 % or more counts; a mixed load of 50 to 200 requests/s, a target of 170 ms, and delays that change every 30 s"
+    deviation: "the paper reports up to 25.8 % less time (0.74 times); synthetic services, so any gain of 1 % or more counts; a mixed load of 50 to 200 requests/s, a target of 170 ms, and delays that change every 30 s"
     metric: meanTime
     request: read-home-timeline
     of: TraDE
@@ -88,6 +86,16 @@ claims:
     below: NetMARKS
     at: {links: 16gbit}
     ours: ["the simulated services, their load and the trigger's timing"]
+  - id: T13
+    source: {paper: "TraDE, arXiv 2411.05323", place: "abstract; section 8.4, figure 12"}
+    says: "throughput is up to 1.4 times as high with TraDE as with NetMARKS"
+    reported: "up to 1.4 times"
+    notTestable: "the simulated services are never overloaded, and trade-cluster judges only the direction"
+  - id: T14
+    source: {paper: "TraDE, arXiv 2411.05323", place: "abstract; section 8.4, figure 13"}
+    says: "TraDE keeps a goodput of 95 % under overload"
+    reported: "95.36 %"
+    notTestable: "the simulated services are never overloaded, and trade-cluster judges only the direction"
   # longhaul's own questions.
   - id: T10
     says: "on links of 20 Mbit/s, where bytes cost time, TraDE is faster than NetMARKS at every load"

@@ -114,6 +114,7 @@ claims:
   - id: T15
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.5, figure 14c"}
     says: "TraDE keeps the target of 300 ms once it has adapted"
+    reported: "only TraDE keeps the target"
     deviation: "compose-post alone; the bound of 95 % of the time is ours"
     metric: onTarget
     of: TraDE

@@ -1,10 +1,11 @@
 # TraDE (arXiv 2411.05323), section 8, with real processes: 27 services and nine proxies in a lab.
 #
-# From the paper: nine workers with four cores, their delays, the social network's calls, the three strategies and the target of 300 ms.
+# From the paper: nine workers with four cores, the social network, the three strategies and the target of 300 ms.
+# From the authors' repository: the three matrices, and the services' requests for CPU.
 # Scaled down to eight or nine minutes on two cores:
 # - Delays change every 4 s instead of every 10 min. The trigger is faster too, but adapting still takes much of a phase.
-# - The services are synthetic and stateless, and start in a fraction of a second. Their requests for CPU are ours,
-#   and those on one node do not compete for it.
+# - The services are synthetic and stateless, and start in a fraction of a second. Those on one node do not compete for its CPU,
+#   and nearly all fit on one. A placer that only packs them therefore passes these claims too; see packing.yaml in the repository.
 # - Clients send only compose-post, 15 times a second. The mean of the paper's mix rarely reaches the target here.
 # - Delays alone make no request fail, so the load test admits four requests at a time and rejects the others.
 #   Throughput and goodput therefore follow from the response times, and no claim judges them.
@@ -53,7 +54,7 @@ claims:
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
     says: "compose-post takes less time with TraDE than with NetMARKS"
     reported: "up to 12.3 % less time (0.88 times)"
-    deviation: "the mean of 16 s in which the delays change three times; any gain of 1 % or more counts"
+    deviation: "the mean of 16 s in which the delays change three times; any gain of 1 % or more counts; a placer that only packs the services onto one node passes too"
     metric: meanTime
     of: TraDE
     over: NetMARKS
