@@ -46,6 +46,15 @@ fn interrupted_run_is_resumed() {
     assert_verdicts(&folder, "interrupted");
 }
 
+/// In this run, `ilp` moved nothing and calls without sizes cost nothing.
+#[test]
+fn placement_run_is_resumed_by_its_own_rules() {
+    let folder = Folder::with(RELEASE, &["placers"]);
+    let printed = folder.resume(0, "placers", "");
+    assert!(printed.contains("ilp places nothing"), "{printed}");
+    folder.assert_metrics_except("placers", "placers-whole", &["time", "processorTime"]);
+}
+
 #[test]
 fn report_of_a_recording_keeps_its_fields_and_incidents() {
     let folder = Folder::with(RELEASE, &["files"]);

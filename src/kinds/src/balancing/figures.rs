@@ -262,7 +262,7 @@ fn routing(input: &FigureInput) -> Option<Block> {
         title: "Where nodes send their requests".to_owned(),
         subtitle,
         panels,
-        shade: "initial round-trip time to the instance (ms)".to_owned(),
+        shade: "initial round trip (ms)".to_owned(),
     };
     let caption = "The share of a node's requests that each instance received, from the nearest \
         instance to the farthest. The figure shows the first node with a local instance and the \
