@@ -173,8 +173,8 @@ fn clients(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
     figure("clients", caption.to_owned(), picture)
 }
 
-/// Builds a bar chart of one value per instance, by strategy. It shows one repetition, as each draws
-/// its own nodes for the instances.
+/// Builds a bar chart of one value per instance, by strategy. It shows one repetition, as each
+/// draws its own nodes for the instances.
 fn instance_bars(
     input: &FigureInput,
     title: &str,

@@ -171,25 +171,27 @@ fn kind_bar(input: &FigureInput, strategy: usize, kind: &str) -> Bar {
     bar
 }
 
+/// Returns the latency distribution of each kind of request, with the number of its answers.
+fn curves_by_kind(trial: &TrialTables) -> Vec<(f64, Vec<LatencyCdfPoint>)> {
+    let rows = trial.rows::<LatencyCdfRow>();
+    let mut curves = Vec::new();
+    for kind in trial.rows::<RequestKindRow>() {
+        let own = rows.iter().filter(|row| row.request == kind.request);
+        let points = own.map(|row| LatencyCdfPoint {
+            share: row.share,
+            latency_ms: row.latency_ms,
+        });
+        curves.push((f64::from(kind.good), points.collect()));
+    }
+    curves
+}
+
 /// Plots the distribution of the response times of all kinds of request.
 fn distribution(facts: &ReschedulingReportParameters, input: &FigureInput) -> Block {
-    let read = |trial: &TrialTables| {
-        let rows = trial.rows::<LatencyCdfRow>();
-        let mut curves = Vec::new();
-        for kind in trial.rows::<RequestKindRow>() {
-            let own = rows.iter().filter(|row| row.request == kind.request);
-            let points = own.map(|row| LatencyCdfPoint {
-                share: row.share,
-                latency_ms: row.latency_ms,
-            });
-            curves.push((f64::from(kind.good), points.collect()));
-        }
-        curves
-    };
-
     let target = format!("target of the mean: {}", facts.target);
     let titles = ("Distribution of response times", "response time (ms)");
-    let picture = latency_distribution::chart(input, read, titles, (facts.target, target));
+    let picture =
+        latency_distribution::chart(input, curves_by_kind, titles, (facts.target, target));
     let caption = "Cumulative distribution of the response times of answered requests of all \
         types; the time axis is logarithmic.";
     figure("latency", caption.to_owned(), picture)

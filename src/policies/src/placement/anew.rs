@@ -16,7 +16,8 @@ pub(super) const ANEW: Definition = Definition {
     default: Value::Choice(AUTO),
 };
 
-/// Builds a placer that follows `anew`. `build` is told whether to ignore the current nodes.
+/// Builds a placer that follows `anew`. The argument of `build` is true if it must ignore the
+/// current nodes.
 pub(super) fn following<P: Placer + 'static>(
     parameters: &Parameters,
     build: impl FnOnce(bool) -> P,

@@ -25,21 +25,6 @@ impl MainResults<'_> {
         }
 
         let observations = self.observations(metric);
-        let has_run = |strategy: usize| {
-            let mut records = self.results.records.iter();
-            records.any(|record| record.strategy == strategy)
-        };
-        let rank = |observations: &[Observation]| {
-            let entries = (0..).zip(strategies).filter(|(index, _)| has_run(*index));
-            let entries = entries.map(|(index, strategy)| Entry {
-                name: &strategy.name,
-                observations: observations[index..]
-                    .iter()
-                    .step_by(strategies.len())
-                    .collect(),
-            });
-            ranked(metric, entries.collect())
-        };
         observations
             .iter()
             .find_map(|observation| observation.mean)?;
@@ -47,30 +32,54 @@ impl MainResults<'_> {
         let what = &metric.what;
         let count = self.conditions.len();
         if count == 1 {
-            return Some(format!("{what}: {}", rank(&observations)));
+            return Some(format!("{what}: {}", self.rank(metric, &observations)));
         }
         if observations.len() > MAX_VALUES {
-            return Some(format!("{what} in {count} cases: {}", rank(&observations)));
+            return Some(format!(
+                "{what} in {count} cases: {}",
+                self.rank(metric, &observations)
+            ));
         }
         let conditions = self.conditions.iter();
         let parts: Vec<String> = conditions
             .zip(observations.chunks(strategies.len()))
-            .map(|(condition, own)| format!("for {}: {}", condition.labels.join(", "), rank(own)))
+            .map(|(condition, own)| {
+                format!(
+                    "for {}: {}",
+                    condition.labels.join(", "),
+                    self.rank(metric, own)
+                )
+            })
             .collect();
         Some(format!("{what} {}", parts.join("; ")))
+    }
+
+    /// Ranks the strategies that have run. `observations` has all strategies for each condition.
+    fn rank(&self, metric: &MetricDescription, observations: &[Observation]) -> String {
+        let strategies = &self.results.written().strategies;
+        let records = &self.results.records;
+        let mut entries = Vec::new();
+        for (index, strategy) in strategies.iter().enumerate() {
+            if records.iter().any(|record| record.strategy == index) {
+                let own = observations[index..].iter().step_by(strategies.len());
+                entries.push(Entry {
+                    name: &strategy.name,
+                    observations: own.collect(),
+                });
+            }
+        }
+        list_best(metric, entries)
     }
 }
 
 /// Lists the best entries. Those with invalid or missing values come last, as their means flatter.
-fn ranked(metric: &MetricDescription, mut entries: Vec<Entry>) -> String {
-    let sign = match metric.better {
-        MetricDirection::Less => 1.0,
-        MetricDirection::More => -1.0,
-    };
-    let badness = |entry: &Entry| sign * entry.means().sum::<f64>();
+fn list_best(metric: &MetricDescription, mut entries: Vec<Entry>) -> String {
     entries.sort_by(|a, b| {
-        let by_gaps = a.gaps().cmp(&b.gaps());
-        by_gaps.then(badness(a).total_cmp(&badness(b)))
+        let by_sum = match metric.better {
+            MetricDirection::Less => a.sum().total_cmp(&b.sum()),
+            MetricDirection::More => b.sum().total_cmp(&a.sum()),
+        };
+        a.gaps().cmp(&b.gaps()).then(by_sum)
     });
 
     let shown = entries.iter().take(MAX_VALUES);
@@ -86,6 +95,10 @@ impl Entry<'_> {
         self.observations
             .iter()
             .filter_map(|observation| observation.mean)
+    }
+
+    fn sum(&self) -> f64 {
+        self.means().sum()
     }
 
     /// Returns the number of conditions without a valid mean of all trials.
