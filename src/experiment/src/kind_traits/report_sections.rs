@@ -186,6 +186,12 @@ pub trait KindReportSections: Debug + Send + Sync {
         None
     }
 
+    /// Returns `true` if a trial's policy has left every service where it was.
+    #[doc(hidden)]
+    fn is_idle(&self, _record: &TrialRecord) -> bool {
+        false
+    }
+
     /// Returns the metrics per request kind, if trials have them.
     fn by_request(&self) -> Option<PerRequestMetrics<'_>> {
         None

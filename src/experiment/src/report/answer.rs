@@ -96,6 +96,7 @@ pub(super) fn section(
 
     blocks.extend(caution(&main.caveats(), "in the tables"));
     blocks.extend(caution(&results.trial_caveats(), "under “Caveats”"));
+    blocks.extend(results.idle_strategies().map(Block::Notice));
     blocks.extend(results.busy_caveat(&main.metrics).map(Block::Notice));
     blocks.extend(other_claims(others));
     let mut tables = main.tables().into_iter().map(Block::Table);

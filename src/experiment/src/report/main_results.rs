@@ -87,6 +87,13 @@ impl<'a> MainResults<'a> {
                 .filter_map(|observation| Some(metric.value(observation.mean?)))
                 .collect();
             let is_constant = means.iter().all(|mean| *mean == means[0]);
+            // If the first headline is invalid, the reason is the answer.
+            let mut strategies = 0..self.results.written().strategies.len();
+            if rank == Some(0)
+                && strategies.any(|index| self.results.flaw(0, index, &metric.name, None).is_some())
+            {
+                return (false, false, false, rank);
+            }
             (rank.is_none(), means.is_empty(), is_constant, rank)
         });
         metrics.truncate((MAX_ROWS / self.conditions.len().max(1)).clamp(1, MAX_METRICS));

@@ -85,6 +85,9 @@ impl RunMetadata {
     }
 }
 
+/// The policy that is meant to move nothing.
+const IDLE_POLICY: &str = "stay";
+
 /// Fraction of CPU time stolen by other virtual machines above which this machine counts as busy.
 const MAX_STEAL: f64 = 0.05;
 
@@ -393,10 +396,37 @@ impl RunResults<'_> {
             .collect()
     }
 
+    /// Names the strategies that never moved a service, although their policies are meant to.
+    pub(super) fn idle_strategies(&self) -> Option<String> {
+        let kind = self.written().facts.report();
+        let mut names = Vec::new();
+        for (index, strategy) in self.written().strategies.iter().enumerate() {
+            let mut records = self
+                .records
+                .iter()
+                .filter(|record| record.strategy == index)
+                .peekable();
+            let has_run = records.peek().is_some();
+            if has_run
+                && strategy.policy != IDLE_POLICY
+                && records.all(|record| kind.is_idle(record))
+            {
+                names.push(strategy.name.as_str());
+            }
+        }
+        (!names.is_empty()).then(|| {
+            format!(
+                "{} moved no service in any trial, and so had the results of the initial placement",
+                names.join(", ")
+            )
+        })
+    }
+
     /// Returns the caveats of the trials and the notes on the whole run.
     pub(super) fn caveats(&self) -> impl Iterator<Item = String> {
         self.trial_caveats()
             .into_iter()
+            .chain(self.idle_strategies())
             .chain(self.metadata.metadata.notes.iter().cloned())
             .chain(self.loss_notes())
             .chain(self.idle_axes())

@@ -71,7 +71,7 @@ impl MetricDescription {
             | MetricUnit::MegabitsPerSecond
             | MetricUnit::Kilobytes
             | MetricUnit::Megabytes => (1, 3),
-            MetricUnit::KilobyteMilliseconds => (0, 0),
+            MetricUnit::KilobyteMilliseconds => (0, 3),
             MetricUnit::Count | MetricUnit::Bytes | MetricUnit::BitsPerSecond => (0, 1),
         };
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // clamped
@@ -89,8 +89,12 @@ impl MetricDescription {
         let small = self.unit == MetricUnit::Milliseconds && value > 0.0 && value < 0.1;
         let is_fraction =
             self.unit == MetricUnit::Count && value.abs() < 10.0 && value.fract() != 0.0;
+        // Calls without sizes have small costs, which need three digits to differ.
+        let is_small_cost = self.unit == MetricUnit::KilobyteMilliseconds && value.abs() < 100.0;
         let decimals = if is_fraction {
             2
+        } else if is_small_cost {
+            self.decimals(Some(value.abs() / 10.0))
         } else if small {
             self.decimals(Some(value)).max(1)
         } else {
@@ -127,7 +131,8 @@ impl MetricDescription {
     }
 
     fn format_value(&self, value: f64) -> String {
-        number(value * self.factor(), self.decimals(None), false)
+        let text = self.value(value);
+        text.trim_end_matches(self.unit_word()).to_owned()
     }
 
     /// Formats the mean of `values` with the range of the trials, without the unit.
@@ -145,7 +150,11 @@ impl MetricDescription {
         let (low, high) = values.range().unwrap_or((mean, mean));
         // Show two digits of the range, and of a small mean.
         let decimals = self.decimals(Some(high - low)).max(self.decimals(None));
-        let small = (mean.abs() < 1.0).then_some(mean.abs());
+        let small = if self.unit == MetricUnit::KilobyteMilliseconds {
+            Some(mean.abs() / 10.0)
+        } else {
+            (mean.abs() < 1.0).then_some(mean.abs())
+        };
         let format = EstimateFormat {
             unit,
             decimals: decimals.max(self.decimals(small)),

@@ -7,7 +7,7 @@ use super::placement_figure;
 use super::scenario_description::RESTARTS;
 use crate::strategy_curves::StrategyCurves;
 use longhaul_experiment::kind_traits::{
-    FigureInput, KindReportSections, PointDescription, TrialTables,
+    FigureInput, KindReportSections, PointDescription, TrialRecord, TrialTables,
 };
 use longhaul_experiment::metric_validity::{MetricValidity, Occasions};
 use longhaul_experiment::report::{figure, picture, table, tops};
@@ -58,6 +58,10 @@ impl KindReportSections for DomainsReportParameters {
             }),
             _ => None,
         }
+    }
+
+    fn is_idle(&self, record: &TrialRecord) -> bool {
+        record.metric("migrations") == Some(0.0)
     }
 
     fn shared(&self) -> &'static str {

@@ -256,6 +256,11 @@ impl KindReportSections for PlacementReportParameters {
         })
     }
 
+    fn is_idle(&self, record: &TrialRecord) -> bool {
+        // New services do not count as moves.
+        record.metric("moves") == Some(0.0) && record.metric("cost") == record.metric("startCost")
+    }
+
     fn shared(&self) -> &'static str {
         "solve the same problem"
     }

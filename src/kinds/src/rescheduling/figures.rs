@@ -5,7 +5,7 @@ use super::metrics::{HistoryRow, LatencyCdfRow, PerSecondRow, RequestKindRow, va
 use super::service_times::ServiceTimeRow;
 use crate::latency_distribution;
 use crate::strategy_curves::{StrategyCurves, seconds};
-use longhaul_experiment::kind_traits::{FigureInput, KindReportSections, TrialTables};
+use longhaul_experiment::kind_traits::{FigureInput, KindReportSections, TrialRecord, TrialTables};
 use longhaul_experiment::metric_validity::MetricValidity;
 use longhaul_experiment::report::{self, BAR_MARKS, figure, table, tops, trial_bar};
 use longhaul_experiment::result_table::{LatencyCdfPoint, ResultTable, TableRow};
@@ -47,6 +47,10 @@ impl KindReportSections for ReschedulingReportParameters {
             }
         }
         blocks
+    }
+
+    fn is_idle(&self, record: &TrialRecord) -> bool {
+        record.metric("moves") == Some(0.0)
     }
 
     fn shared(&self) -> &'static str {

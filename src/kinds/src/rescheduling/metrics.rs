@@ -369,8 +369,12 @@ fn late_seconds(plan: &ReschedulingScenario, seconds: &[Vec<RequestTotals>]) -> 
         .collect()
 }
 
-/// Returns the fraction of seconds in which the sliding window met the response time target.
+/// Returns the fraction of seconds in which the sliding window met the response time target. It is
+/// undefined without requests.
 fn on_target(plan: &ReschedulingScenario, seconds: &[Vec<RequestTotals>]) -> f64 {
+    if seconds.iter().flatten().all(|sum| sum.requests == 0) {
+        return f64::NAN;
+    }
     let counted = seconds.len().saturating_sub(warm_up_seconds(plan));
     1.0 - late_seconds(plan, seconds).len() as f64 / counted as f64
 }

@@ -11,6 +11,7 @@ use crate::palette::category;
 use crate::statistics::FiveNumberSummary;
 
 const PLOT_HEIGHT: f64 = 300.0;
+const MAX_BOX_WIDTH: f64 = 34.0;
 /// Horizontal and vertical spacing of the dots.
 const DOT: f64 = 3.4;
 /// Minimum number of values for a box. Fewer values have no meaningful quartiles, so only their
@@ -68,7 +69,7 @@ impl BoxPlot {
         for (index, series) in self.boxes.iter().enumerate() {
             let middle = names.middle(index);
             draw_dots(&mut svg, &area, series, (middle, names.slot * 0.42));
-            draw_box(&mut svg, &area, series, middle);
+            draw_box(&mut svg, &area, series, middle, names.slot);
         }
         area.draw_ticks(&mut svg);
         names.draw(&mut svg, area.bottom, "");
@@ -104,7 +105,7 @@ fn draw_dots(
     ));
 }
 
-fn draw_box(svg: &mut SvgWriter, area: &PlotArea, series: &BoxSeries, middle: f64) {
+fn draw_box(svg: &mut SvgWriter, area: &PlotArea, series: &BoxSeries, middle: f64, slot: f64) {
     let Some(summary) = FiveNumberSummary::from_samples(&series.values) else {
         return;
     };
@@ -116,8 +117,9 @@ fn draw_box(svg: &mut SvgWriter, area: &PlotArea, series: &BoxSeries, middle: f6
         summary.high,
     ]
     .map(|value| area.y(value));
-    let left = middle - 17.0;
-    let right = middle + 17.0;
+    let half = MAX_BOX_WIDTH.min(slot * 0.8) / 2.0;
+    let left = middle - half;
+    let right = middle + half;
     if series.values.len() < MIN_BOX_VALUES {
         return svg.line((left, median), (right, median), INK, "stroke-width=\"1.3\"");
     }

@@ -23,6 +23,8 @@ const MAX_EVENTS: usize = 100;
 const MARKER_SIZE: f64 = 6.0;
 /// Maximum width over which the lines of a chart are moved apart.
 const MAX_SPREAD: f64 = 24.0;
+/// The same as a share of the plot's width, which keeps the outer markers inside the frame.
+const MAX_SPREAD_SHARE: f64 = 0.05;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct LineChart {
@@ -233,7 +235,8 @@ fn offsets(lines: &[Line], area: &PlotArea) -> BTreeMap<usize, f64> {
     }
 
     let gaps = (lines.len() - 1) as f64;
-    let step = MARKER_SIZE.min(MAX_SPREAD / gaps);
+    let spread = MAX_SPREAD.min(MAX_SPREAD_SHARE * (area.right - area.left));
+    let step = MARKER_SIZE.min(spread / gaps);
     lines
         .iter()
         .enumerate()
@@ -389,7 +392,7 @@ mod tests {
         let axis = Axis::over("value", [0.0, 100.0]);
         let area = PlotArea {
             left: 0.0,
-            right: 100.0,
+            right: 200.0,
             top: 0.0,
             bottom: 100.0,
             x: &axis,

@@ -12,6 +12,8 @@ const MAX_VALUES: usize = 8;
 struct Entry<'a> {
     name: &'a str,
     observations: Vec<&'a Observation>,
+    /// The number of conditions in which it is the best, or 0 if no other strategy ever is.
+    leads: usize,
 }
 
 impl MainResults<'_> {
@@ -20,14 +22,14 @@ impl MainResults<'_> {
     pub(in crate::report) fn ranking(&self) -> Option<String> {
         let metric = self.metrics.first()?;
         let strategies = &self.results.written().strategies;
-        if strategies.len() == 1 {
-            return self.extremes();
+        if let Some(extremes) = self.extremes().filter(|_| strategies.len() == 1) {
+            return Some(extremes);
         }
 
         let observations = self.observations(metric);
         observations
             .iter()
-            .find_map(|observation| observation.mean)?;
+            .find(|observation| observation.mean.is_some() || observation.caveat.is_some())?;
 
         let what = &metric.what;
         let count = self.conditions.len();
@@ -58,6 +60,12 @@ impl MainResults<'_> {
     fn rank(&self, metric: &MetricDescription, observations: &[Observation]) -> String {
         let strategies = &self.results.written().strategies;
         let records = &self.results.records;
+        let leaders: Vec<usize> = observations
+            .chunks(strategies.len())
+            .filter_map(|condition| leader(metric, condition))
+            .collect();
+        let has_one_leader = leaders.iter().all(|leader| *leader == leaders[0]);
+
         let mut entries = Vec::new();
         for (index, strategy) in strategies.iter().enumerate() {
             if records.iter().any(|record| record.strategy == index) {
@@ -65,6 +73,10 @@ impl MainResults<'_> {
                 entries.push(Entry {
                     name: &strategy.name,
                     observations: own.collect(),
+                    leads: leaders
+                        .iter()
+                        .filter(|leader| !has_one_leader && **leader == index)
+                        .count(),
                 });
             }
         }
@@ -72,7 +84,22 @@ impl MainResults<'_> {
     }
 }
 
-/// Lists the best entries. Those with invalid or missing values come last, as their means flatter.
+/// Returns the index of the only observation with the best valid mean.
+fn leader(metric: &MetricDescription, observations: &[Observation]) -> Option<usize> {
+    let means: Vec<(usize, f64)> = (0..)
+        .zip(observations)
+        .filter(|(_, observation)| observation.is_whole)
+        .filter_map(|(index, observation)| Some((index, observation.mean?)))
+        .collect();
+    let (index, _) = means.iter().find(|(index, mean)| {
+        let mut others = means.iter().filter(|(other, _)| other != index);
+        others.all(|(_, other)| metric.prefers(*mean, *other))
+    })?;
+    Some(*index)
+}
+
+/// Lists the best entries and the worst. Those with invalid or missing values come last, as their
+/// means flatter.
 fn list_best(metric: &MetricDescription, mut entries: Vec<Entry>) -> String {
     entries.sort_by(|a, b| {
         let by_sum = match metric.better {
@@ -82,10 +109,11 @@ fn list_best(metric: &MetricDescription, mut entries: Vec<Entry>) -> String {
         a.gaps().cmp(&b.gaps()).then(by_sum)
     });
 
-    let shown = entries.iter().take(MAX_VALUES);
-    let mut parts: Vec<String> = shown.map(|entry| entry.text(metric)).collect();
-    if entries.len() > MAX_VALUES {
-        parts.push(format!("and {} more", entries.len() - MAX_VALUES));
+    let mut parts: Vec<String> = entries.iter().map(|entry| entry.text(metric)).collect();
+    let middle = MAX_VALUES - 1..parts.len().saturating_sub(1);
+    if middle.len() > 1 {
+        let omitted = format!("{} more", middle.len());
+        parts.splice(middle, [omitted]);
     }
     parts.join(", ")
 }
@@ -125,6 +153,10 @@ impl Entry<'_> {
             (_, 0) => None,
             (_, gaps) => Some(format!("invalid or missing in {}", counted(gaps, "case"))),
         };
+
+        let leads = (self.leads > 0).then(|| format!("best in {}", counted(self.leads, "case")));
+        let notes: Vec<String> = leads.into_iter().chain(caveat).collect();
+        let caveat = (!notes.is_empty()).then(|| notes.join(", "));
 
         let name = self.name;
         match (values, caveat) {

@@ -253,3 +253,95 @@ placement:
         assert_has(&last_line(&plan), &[verdict]);
     }
 }
+
+/// A plan without claims, in which the trigger never fires.
+const RESCHEDULING: &str = "apiVersion: longhaul/v1
+name: it
+testbed: simulation
+topologies: [{uniform: {nodes: 2, delay: 50ms}}]
+strategies: [{policy: stay}, {policy: pga}]
+rescheduling:
+  application:
+    services: [{name: a, cpu: 1, memory: 1}, {name: b, cpu: 1, memory: 1}]
+    requests: {get: {to: a, then: [{to: b}]}}
+  nodes: {cpu: 10, memory: 10}
+  start: spread
+  service: {time: {fixed: 2ms}}
+  duration: 6s
+  load: {rate: 5/s}
+  trigger: {every: 2s, window: 2s, target: 1s, coolDown: 2s}
+";
+
+#[test]
+fn policy_that_moved_nothing_is_named() {
+    for (target, is_named) in [("target: 1s", true), ("target: 10ms", false)] {
+        let folder = tempfile::tempdir().expect("a folder");
+        run_plan(
+            &RESCHEDULING.replace("target: 1s", target),
+            usize::MAX,
+            folder.path(),
+        );
+        let (_, summary, page) = compose(folder.path());
+        assert_eq!(
+            summary.contains("note: pga moved no service"),
+            is_named,
+            "{summary}"
+        );
+        assert_eq!(page.contains("pga moved no service"), is_named);
+    }
+}
+
+#[test]
+fn unanswered_requests_are_the_answer() {
+    let line = last_line(&format!("{RESCHEDULING}  timeout: 1ms\n"));
+    assert_has(&line, &["mean response time: stay (", "100 % unanswered"]);
+}
+
+#[test]
+fn ranking_over_many_cases_counts_the_leads() {
+    let plan = BARE
+        .replace("{name: only, policy: round-robin}", "{name: any, policy: round-robin}, {name: near, policy: proximity, parameters: {alpha: 1, nearest: true}}")
+        .replace("on: [n1]", "on: [n1, n2]")
+        .replace("fixed: 2ms", "fixed: 60ms")
+        + "figures: [{x: rate, y: p90}]
+sweep: [{label: rate, vary: balancing.clients.rate, over: [2/s, 3/s, 4/s, 5/s, 20/s]}]
+";
+    assert_has(
+        &last_line(&plan),
+        &["(best in 4 cases)", "(best in 1 case)"],
+    );
+}
+
+#[test]
+fn small_costs_keep_three_digits() {
+    let plan = "apiVersion: longhaul/v1
+name: it
+testbed: simulation
+topologies: [{uniform: {nodes: 2, delay: 1250us}}]
+strategies: [{policy: stay}]
+figures: [{x: strategy, y: cost}]
+placement:
+  services: {graph: graph.yaml}
+  nodes: {cpu: 10, memory: 10}
+";
+    let graph = "apiVersion: longhaul/v1
+services: [{name: a, cpu: 1, memory: 1}, {name: b, cpu: 1, memory: 1}]
+requests: {get: {to: a, then: [{to: b, times: 2}]}}
+";
+    let read = |path: &Path| {
+        Ok(if path.ends_with("graph.yaml") {
+            graph
+        } else {
+            plan
+        }
+        .into())
+    };
+    let folder = tempfile::tempdir().expect("a folder");
+    run_trials(
+        &Plan::load(Path::new("plan.yaml"), read).expect("a plan"),
+        1,
+        folder.path(),
+    );
+    let (_, summary, _) = compose(folder.path());
+    assert_has(&summary, &["traffic cost: 0.375 KB·ms"]);
+}
