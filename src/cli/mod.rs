@@ -17,6 +17,7 @@ mod exit_codes;
 mod help;
 mod history;
 mod hold;
+mod import;
 mod interrupt_handler;
 mod kube;
 mod lab;
@@ -158,6 +159,7 @@ enum CliCommand {
     Panic(panic::PanicCommandArgs),
     Run(Box<run::RunArgs>),
     Merge(merge::MergeArgs),
+    Import(import::ImportArgs),
     Report(report::ReportArgs),
     Compare(compare::CompareArgs),
     Claims(claims::ClaimsArgs),
@@ -339,6 +341,7 @@ fn dispatch(command: CliCommand, out: &mut dyn Write) -> anyhow::Result<ExitCode
         CliCommand::Run(args) => run::run(&args, out),
         CliCommand::Report(args) => report::run(&args, out),
         CliCommand::Merge(args) => merge::run(&args, out),
+        CliCommand::Import(args) => import::run(&args, out),
         CliCommand::Compare(args) => compare::run(&args, out),
         CliCommand::Claims(args) => claims::run(&args, out),
         CliCommand::History(args) => history::run(&args, out),

@@ -17,7 +17,7 @@ use overwrite_policy::OutputKind;
 
 /// Options that name an output file, as `(command, option, content)`. An entry also applies to the
 /// command's subcommands.
-const OUTPUTS: [(&str, &str, OutputKind); 15] = [
+const OUTPUTS: [(&str, &str, OutputKind); 16] = [
     ("wrap", "capture", OutputKind::Binary(capture::FILE_HEADER)),
     (
         "lab capture",
@@ -48,6 +48,8 @@ const OUTPUTS: [(&str, &str, OutputKind); 15] = [
     ("load", "csv", OutputKind::Requests),
     ("man", "folder", OutputKind::ManPage),
     ("plan new", "output", OutputKind::Plan),
+    // Like a plan, an application is edited afterwards.
+    ("import", "output", OutputKind::Plan),
     ("", "json", OutputKind::Json),
 ];
 
@@ -207,7 +209,7 @@ mod tests {
     use crate::cli::Cli;
 
     /// Options that name files or folders to read.
-    const INPUTS: [&str; 43] = [
+    const INPUTS: [&str; 44] = [
         // Never replaced, and extended only if it is a trace.
         "append",
         "base",
@@ -251,6 +253,7 @@ mod tests {
         "table",
         "tcconfig",
         "trace",
+        "traces",
         "traffic",
     ];
 

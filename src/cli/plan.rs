@@ -19,6 +19,7 @@ use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::plan::{PlanError, PlanOverride, TestbedOptions};
 use longhaul_experiment::plural::counted;
 use longhaul_experiment::run::{InputDigests, PlanFileCopies, RunDirectory};
+use longhaul_experiment::traces_file::read_plan_input;
 use longhaul_experiment::trials::Plan;
 use longhaul_kinds::KINDS;
 use longhaul_network::intended::IntendedNetwork;
@@ -184,8 +185,8 @@ pub(super) fn load(path: &Path, settings: &PlanOverrideArgs) -> anyhow::Result<P
     let kept = PlanFileCopies::beside(folder)?;
     let read = |file: &Path| match &kept {
         // The files copied from a program's folder may include another `plan.yaml`.
-        Some(kept) if file != path => longhaul_formats::read_bytes(&kept.find(folder, file)),
-        _ => longhaul_formats::read_bytes(file),
+        Some(kept) if file != path => read_plan_input(&kept.find(folder, file)),
+        _ => read_plan_input(file),
     };
     let resumed = settings.resumed_run();
     let run = resumed.or(path.ends_with("plan.yaml").then_some(folder));
@@ -218,7 +219,7 @@ pub(super) fn load_example(
     let loaded = Plan::load_drawing(draws, &path, &settings.all(), |file| {
         match example.text(file) {
             Some(text) => Ok(text.as_bytes().to_vec()),
-            None => longhaul_formats::read_bytes(file),
+            None => read_plan_input(file),
         }
     });
     print_errors(loaded)

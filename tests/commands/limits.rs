@@ -63,6 +63,10 @@ fn limits() -> BTreeMap<&'static str, String> {
             longhaul_uml::skewed_clocks::COUNT as u64,
         ),
         ("points of a sweep", plan::MAX_POINTS),
+        (
+            "spans in a file of traces",
+            longhaul_application::traces::MAX_SPANS as u64,
+        ),
         ("hosts in a `chains` experiment", chains::MAX_HOSTS as u64),
         (
             "pairs of replicas, with `solver: milp`",

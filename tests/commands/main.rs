@@ -45,6 +45,7 @@ mod security_docs;
 mod shipped_matrices;
 mod table_options;
 mod trace_selection;
+mod traces;
 mod verdicts;
 mod watchdog;
 #[path = "../../src/formats/src/workbook/xlsx/tests/builder.rs"]

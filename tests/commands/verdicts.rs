@@ -292,7 +292,7 @@ fn latency_without_its_unanswered_requests_wins_nothing() {
     assert!(!printed.contains("cannot rule out"), "{printed}");
     assert_has(
         &run.read("valid/report.html"),
-        &["4 trials cannot rule out an outcome that occurs in 53 % of all trials"],
+        &["4 trials cannot rule out an outcome that occurs in 53\u{a0}% of all trials"],
     );
     assert_has(&run.read("valid/tables/claimed.tex"), &["textbf"]);
     run.longhaul("merge run --output before", 0);

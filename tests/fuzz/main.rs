@@ -86,6 +86,7 @@ targets! {
     frame: kernel::frame, kernel::BYTES, 2_000;
     plan: serving::plan, serving::PLAN, 500;
     application: serving::application, serving::APPLICATION, 500;
+    spans: serving::spans, serving::SPANS, 500;
     proxy_config: serving::proxy_config, serving::PROXY, 500;
     instances: serving::instances, serving::PROXY, 500;
     http: serving::http, serving::HTTP, 2_000;

@@ -87,3 +87,49 @@ fn no_request_is_lost_or_duplicated_during_migration() {
         unchanged(&user, &host);
     });
 }
+
+const EDGE_PLAN: &str = "\
+apiVersion: longhaul/v1
+name: edge
+testbed: lab
+timeScale: 2
+topologies: [{matrix: far.csv}]
+strategies: [{policy: stay}]
+rescheduling:
+  application:
+    services: [{name: web, cpu: 1, memory: 1}, {name: db, cpu: 1, memory: 1}]
+    requests: {get: {to: web, time: 40ms, then: [{to: db, time: 160ms}]}}
+  nodes: {cpu: 9, memory: 9}
+  services: {web: {replicas: 2, start: [a, b]}, db: {replicas: 2, start: [a, b]}}
+  clients: [a, b]
+  routing: nearest
+  duration: 10s
+  warmUp: 4s
+  load: {rate: 30/s}
+  trigger: {every: 1s, target: 9s, window: 1s, coolDown: 1s}
+";
+
+/// A call to the other node would add 400 ms, and one core could serve only six requests a second.
+#[test]
+fn nearest_replica_answers_after_the_times_of_its_calls() {
+    run_on_private_host(|| {
+        let user = User::all().pop().unwrap();
+        user.write("far.csv", ",a,b\na,0,200\nb,200,0\n");
+        user.write("plan.yaml", EDGE_PLAN);
+        user.succeed(&["run", "plan.yaml", "--output", "out"]);
+
+        let requests = lines(
+            &user
+                .folder()
+                .join("out/trials/p0-t0-r0-s0/every-request.csv"),
+        );
+        let mut latencies: Vec<f64> = requests
+            .iter()
+            .filter(|line| number(line, "intended_ms") > 4_000.0)
+            .map(|line| number(line, "latency_ms"))
+            .collect();
+        latencies.sort_by(f64::total_cmp);
+        let upper_quartile = latencies[latencies.len() * 3 / 4];
+        assert!((195.0..380.0).contains(&upper_quartile), "{latencies:?}");
+    });
+}

@@ -9,8 +9,10 @@ use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde::{Deserialize, de};
 
 use longhaul_core::sanitize::excerpt;
-use longhaul_core::yaml::{Located, MAX_VALUES, OrderedMap, YamlLocation};
+use longhaul_core::units::Span;
+use longhaul_core::yaml::{FromStrValue, Located, MAX_VALUES, OrderedMap, YamlLocation};
 
+use super::application::CallTime;
 use super::request_kind::{MAX_CALLS, RequestKind, ServiceCall, check_name};
 
 /// Maximum number of calls in a file after reusable steps (`parts`) are expanded. It equals the
@@ -44,6 +46,12 @@ pub(super) struct StepFields {
     request_bytes: u32,
     /// Size of the response in bytes.
     response_bytes: u32,
+    /// Mean time of the call beyond its own calls, such as 2ms. It occupies no core.
+    time: Option<FromStrValue<Span>>,
+    /// Coefficient of variation of `time`, which is log-normal; from 0 to 10. Default: 0.
+    cv: Option<f64>,
+    /// Relative frequency of a kind of request; only on its first call. Default: 1.
+    weight: Option<u32>,
     /// Steps that the called service takes in order before it answers.
     then: Vec<Located<StepDocument>>,
     /// Steps that run in parallel.
@@ -82,6 +90,14 @@ impl<'de> Visitor<'de> for StepVisitor {
 
 type LocatedError = (YamlLocation, String);
 
+/// A kind of request as its file describes it.
+pub(super) struct BuiltRequest {
+    pub(super) kind: RequestKind,
+    /// The time of each call.
+    pub(super) times: Vec<Option<CallTime>>,
+    pub(super) weight: u32,
+}
+
 /// Builds the call tree of each request kind.
 pub(super) struct CallTreeBuilder<'a> {
     /// Service indices by name.
@@ -91,6 +107,7 @@ pub(super) struct CallTreeBuilder<'a> {
     open: Vec<&'a str>,
     /// Calls of the current request.
     calls: Vec<ServiceCall>,
+    times: Vec<Option<CallTime>>,
     /// Number of calls built for all earlier requests and reusable steps.
     built: usize,
 }
@@ -110,6 +127,7 @@ impl<'a> CallTreeBuilder<'a> {
             parts: named.collect(),
             open: Vec::new(),
             calls: Vec::new(),
+            times: Vec::new(),
             built: 0,
         };
         for (name, step) in &parts.0 {
@@ -124,30 +142,46 @@ impl<'a> CallTreeBuilder<'a> {
         &mut self,
         name: &Located<String>,
         document: &'a Located<StepDocument>,
-    ) -> Result<RequestKind, LocatedError> {
+    ) -> Result<BuiltRequest, LocatedError> {
         check_name(name)?;
-        let steps = self.steps(document)?;
-        let calls = self.take();
+        let steps = self.expand(document)?;
+        let (calls, times) = self.take();
         let is_one = matches!(steps.as_slice(), [step] if step.len() == 1);
         if !is_one {
             let message = "a request must start with a single call; use `times` and `together` \
                 only in the calls that follow it";
             return Err((document.spot, message.to_owned()));
         }
-        Ok(RequestKind {
-            name: name.value.clone(),
-            calls,
+        Ok(BuiltRequest {
+            kind: RequestKind {
+                name: name.value.clone(),
+                calls,
+            },
+            times,
+            weight: document.value.weight().unwrap_or(1),
         })
     }
 
-    fn take(&mut self) -> Vec<ServiceCall> {
+    fn take(&mut self) -> (Vec<ServiceCall>, Vec<Option<CallTime>>) {
         self.built += self.calls.len();
-        std::mem::take(&mut self.calls)
+        (
+            std::mem::take(&mut self.calls),
+            std::mem::take(&mut self.times),
+        )
+    }
+
+    /// Like [`Self::expand`], for a step that does not start a request.
+    fn steps(&mut self, step: &'a Located<StepDocument>) -> Result<Vec<Vec<usize>>, LocatedError> {
+        if step.value.weight().is_some() {
+            let message = "`weight` applies only to an entry of `requests`; move it there";
+            return Err((step.spot, message.to_owned()));
+        }
+        self.expand(step)
     }
 
     /// Expands a step and returns the resulting sequential steps, each as the indices of its
     /// parallel calls.
-    fn steps(&mut self, step: &'a Located<StepDocument>) -> Result<Vec<Vec<usize>>, LocatedError> {
+    fn expand(&mut self, step: &'a Located<StepDocument>) -> Result<Vec<Vec<usize>>, LocatedError> {
         let location = step.spot;
         let fields = match &step.value {
             StepDocument::Part(name) => return self.part(name, location),
@@ -156,6 +190,10 @@ impl<'a> CallTreeBuilder<'a> {
         let times = fields.times.unwrap_or(1);
         if times == 0 {
             let message = "`times` must be at least 1; remove the call, or remove `times: 0`";
+            return Err((location, message.to_owned()));
+        }
+        if fields.to.is_none() && (fields.time.is_some() || fields.cv.is_some()) {
+            let message = "`time` and `cv` apply only to a call with `to`";
             return Err((location, message.to_owned()));
         }
         let mut steps = Vec::new();
@@ -268,6 +306,7 @@ impl<'a> CallTreeBuilder<'a> {
                 format!("all requests and parts together may have at most {MAX_TOTAL_CALLS} calls"),
             ));
         }
+        self.times.push(fields.call_time(location)?);
         self.calls.push(ServiceCall {
             to: *service,
             request_bytes: fields.request_bytes,
@@ -282,7 +321,28 @@ impl<'a> CallTreeBuilder<'a> {
     }
 }
 
+impl StepDocument {
+    fn weight(&self) -> Option<u32> {
+        match self {
+            Self::Part(_) => None,
+            Self::Fields(fields) => fields.weight,
+        }
+    }
+}
+
 impl StepFields {
+    fn call_time(&self, location: YamlLocation) -> Result<Option<CallTime>, LocatedError> {
+        let cv = self.cv.unwrap_or(0.0);
+        let message = match self.time {
+            None if self.cv.is_none() => return Ok(None),
+            None => "`cv` is the variation of `time`; add `time`, or remove `cv`",
+            Some(time) if time.0 > CallTime::MAX_MEAN => "`time` must be at most 1h",
+            Some(_) if !(0.0..=CallTime::MAX_CV).contains(&cv) => "`cv` must be from 0 to 10",
+            Some(time) => return Ok(Some(CallTime { mean: time.0, cv })),
+        };
+        Err((location, message.to_owned()))
+    }
+
     /// Fails if the step sets a field that is only valid on a single call.
     fn check_no_call_fields(&self, location: YamlLocation) -> Result<(), LocatedError> {
         if self.request_bytes == 0 && self.response_bytes == 0 && self.then.is_empty() {
@@ -294,150 +354,4 @@ impl StepFields {
 }
 
 #[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use crate::ServiceGraph;
-
-    const HEAD: &str = "\
-apiVersion: longhaul/v1
-services: [{name: a, cpu: 1, memory: 1}, {name: b, cpu: 1, memory: 1}, {name: c, cpu: 1, memory: 1}]
-";
-
-    fn graph(text: &str) -> Result<ServiceGraph, String> {
-        ServiceGraph::parse("g.yaml", format!("{HEAD}{text}").as_bytes())
-            .map_err(|error| error.to_string())
-    }
-
-    #[test]
-    fn parts_and_repeats_expand_to_calls() {
-        let short = "\
-parts:
-  store: {to: c, requestBytes: 5}
-  save: {to: b, then: [store, {part: store, times: 2}]}
-requests:
-  post: {to: a, then: [save, {together: [{to: c, times: 2}, store]}, {to: b, times: 2}]}
-";
-        let store = "{to: c, requestBytes: 5}";
-        let long = format!(
-            "requests:\n  post: {{to: a, then: [{{to: b, then: [{store}, {store}, {store}]}}, \
-             {{together: [{{to: c}}, {{to: c}}, {store}]}}, {{to: b}}, {{to: b}}]}}\n"
-        );
-        let short = graph(short).unwrap();
-        assert_eq!(short, graph(&long).unwrap());
-        assert_eq!(
-            short.requests[0].calls[0].steps,
-            [vec![1], vec![5, 6, 7], vec![8], vec![9]]
-        );
-    }
-
-    /// Files written for earlier versions may set byte counts on a `together` step.
-    #[test]
-    fn together_step_ignores_byte_counts() {
-        let with = |bytes: &str| {
-            let step = format!("{{together: [{{to: b}}, {{to: c}}]{bytes}}}");
-            graph(&format!("requests: {{post: {{to: a, then: [{step}]}}}}\n")).unwrap()
-        };
-        assert_eq!(with(", responseBytes: 5"), with(""));
-    }
-
-    #[test]
-    fn edges_are_derived_from_requests() {
-        let requests = "\
-requests:
-  read: {to: a, then: [{to: b, times: 3, requestBytes: 10, responseBytes: 7}]}
-  write: {to: a, then: [{to: b, requestBytes: 1, then: [{to: a}, {to: b}]}]}
-";
-        let derived = graph(requests).unwrap();
-        let edges: Vec<_> = derived
-            .edges
-            .iter()
-            .map(|edge| (edge.from, edge.to, edge.request, edge.response))
-            .collect();
-        assert_eq!(edges, [(0, 1, 31, 21), (1, 0, 150, 150)]);
-        let none = graph(&format!("calls: []\n{requests}")).unwrap();
-        assert!(none.edges.is_empty() && none.requests == derived.requests);
-    }
-
-    #[test]
-    fn invalid_parts_report_position() {
-        let error_of = |parts: &str, then: &str| {
-            let text =
-                format!("parts: {{{parts}}}\nrequests:\n  post: {{to: a, then: [{then}]}}\n");
-            graph(&text).unwrap_err()
-        };
-        for (parts, then, expected) in [
-            (
-                "p: {to: b}",
-                "q",
-                "g.yaml:5:24: there is no part `q`; defined parts: p",
-            ),
-            (
-                "",
-                "q",
-                "g.yaml:5:24: there is no part `q`; the file has no `parts`",
-            ),
-            (
-                "p: {to: b}",
-                "b",
-                "`b` is a service, not an entry in `parts`; write {to: b}",
-            ),
-            ("p: {to: d}", "", "g.yaml:3:12: there is no service `d`"),
-            (
-                "p: {to: b, then: [q]}, q: [p]",
-                "",
-                "sequence, expected a call such as",
-            ),
-            (
-                "p: {to: b, then: [q]}, q: {part: p}",
-                "",
-                "the part `p` contains itself",
-            ),
-            ("", "{to: b, times: 0}", "`times` must be at least 1"),
-            (
-                "",
-                "{to: b, times: 1000}",
-                "a request may cause at most 1000 calls",
-            ),
-            (
-                "p: {to: b}",
-                "{part: p, to: c}",
-                "one of `to`, `together` and `part`",
-            ),
-            (
-                "p: {to: b}",
-                "{part: p, requestBytes: 5}",
-                "apply only to a call with `to`",
-            ),
-            (
-                "",
-                "{together: [{together: [{to: b}]}]}",
-                "`together` cannot be nested",
-            ),
-            ("", "5", "or the name of an entry in `parts`"),
-        ] {
-            let message = error_of(parts, then);
-            assert!(message.contains(expected), "{message}");
-        }
-        let twice = graph("requests: {post: {to: a, times: 2}}\n").unwrap_err();
-        assert!(
-            twice.contains("a request must start with a single call"),
-            "{twice}"
-        );
-        let nothing = graph("").unwrap_err();
-        assert!(nothing.contains("`calls`, or `requests`"), "{nothing}");
-    }
-
-    #[test]
-    fn total_call_count_is_limited() {
-        let names = (0..300).map(|number| format!("r{number}: full"));
-        let requests = names.collect::<Vec<_>>().join(", ");
-        let text = format!(
-            "parts: {{full: {{to: a, then: [{{to: b, times: 999}}]}}}}\nrequests: {{{requests}}}\n"
-        );
-        let message = graph(&text).unwrap_err();
-        assert!(
-            message.contains("together may have at most 250000 calls"),
-            "{message}"
-        );
-    }
-}
+mod tests;

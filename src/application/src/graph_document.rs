@@ -8,11 +8,13 @@ use longhaul_core::sanitize::{OneLine, excerpt};
 use longhaul_core::yaml::{self, Located, OrderedMap, YamlLocation};
 use longhaul_policies::placement::problem::{Edge, MAX_SERVICES};
 
+use super::application::{Application, CallTimes};
 use super::call_traffic::{CallTraffic, HTTP_HEADER_BYTES};
 use super::call_tree_builder::{CallTreeBuilder, StepDocument};
 use super::mubench;
 use super::request_kind::RequestKind;
 use super::service_graph::{GraphService, KILOBYTE, ServiceGraph};
+use super::traces;
 
 /// The version of the file's format.
 const VERSION: &str = "longhaul/v1";
@@ -48,7 +50,7 @@ struct GraphDocument {
     api_version: Located<String>,
     /// Services with the resources that they request.
     services: Located<Vec<ServiceDocument>>,
-    /// Traffic between services. Defaults to the traffic caused by one request of each kind.
+    /// Traffic between services. Defaults to the traffic caused by `weight` requests of each kind.
     calls: Option<Vec<Located<CallDocument>>>,
     /// Named steps that several requests can reuse.
     #[serde(default)]
@@ -71,6 +73,9 @@ struct ServiceDocument {
     cpu: u64,
     /// Requested MiB.
     memory: u64,
+    /// Whether the service stays where it starts.
+    #[serde(default)]
+    pinned: bool,
 }
 
 /// A call from one service to another, with the request and response traffic in kilobytes.
@@ -91,11 +96,17 @@ struct CallDocument {
 impl ServiceGraph {
     /// Parses a service graph or a muBench work model. `file` is used in errors.
     pub fn parse(file: &str, bytes: &[u8]) -> Result<Self, GraphError> {
+        Ok(Application::parse(file, bytes)?.graph)
+    }
+}
+
+impl Application {
+    /// Parses a service graph or a muBench work model. `file` is used in errors.
+    pub fn parse(file: &str, bytes: &[u8]) -> Result<Self, GraphError> {
         Self::parse_with_headers(file, bytes, HTTP_HEADER_BYTES)
     }
 
     /// Like [`Self::parse`], but the messages of calls without sizes have `header_bytes`.
-    #[doc(hidden)]
     pub fn parse_with_headers(
         file: &str,
         bytes: &[u8],
@@ -107,7 +118,13 @@ impl ServiceGraph {
             message,
         };
         if mubench::recognises(bytes) {
-            return mubench::parse(bytes, header_bytes).map_err(with_file);
+            return mubench::parse(bytes, header_bytes)
+                .map(Self::from)
+                .map_err(with_file);
+        }
+        if traces::recognises(bytes) {
+            let message = "the file has traces; convert them with `longhaul import`";
+            return Err(with_file((YamlLocation::File, message.to_owned())));
         }
         let document: GraphDocument =
             yaml::parse(bytes).map_err(|error| with_file((error.spot, error.words)))?;
@@ -143,18 +160,30 @@ impl ServiceGraph {
                 return Err((service.name.spot, message));
             }
         }
+        let pinned = (0..services.len()).filter(|index| services[*index].pinned);
         let services = services.iter().map(|service| GraphService {
             name: service.name.value.clone(),
             cpu: service.cpu,
             memory: service.memory,
         });
         let mut builder = CallTreeBuilder::new(&indices, &document.parts)?;
-        let requests = document
-            .requests
-            .0
-            .iter()
-            .map(|(name, kind)| builder.request(name, kind))
-            .collect::<Result<Vec<_>, _>>()?;
+        let mut requests = Vec::new();
+        let mut times = CallTimes::new();
+        let mut weights = Vec::new();
+        for (kind, (name, step)) in document.requests.0.iter().enumerate() {
+            let built = builder.request(name, step)?;
+            let calls = built.times.into_iter().enumerate();
+            times.extend(calls.filter_map(|(index, time)| Some(((kind, index), time?))));
+            requests.push(built.kind);
+            weights.push(built.weight);
+        }
+        if let Some((name, _)) = document.requests.0.first()
+            && weights.iter().all(|weight| *weight == 0)
+        {
+            let message = "every request has `weight: 0`; give one a greater weight";
+            return Err((name.spot, message.to_owned()));
+        }
+
         let edges = match &document.calls {
             Some(calls) => calls
                 .iter()
@@ -165,12 +194,17 @@ impl ServiceGraph {
                     "the graph has no traffic between services; add `calls`, or `requests`";
                 return Err((document.services.spot, message.to_owned()));
             }
-            None => derive_edges(&requests, header_bytes),
+            None => derive_edges(&requests, &weights, header_bytes),
         };
         Ok(Self {
-            services: services.collect(),
-            edges,
-            requests,
+            graph: ServiceGraph {
+                services: services.collect(),
+                edges,
+                requests,
+            },
+            times,
+            weights,
+            pinned: pinned.collect(),
         })
     }
 }
@@ -204,24 +238,30 @@ fn edge(
     })
 }
 
-/// Returns the traffic of one request of each kind. Self-calls are omitted, since they do not use
-/// the network.
-fn derive_edges(requests: &[RequestKind], header_bytes: u64) -> Vec<Edge> {
+/// Returns the traffic of `weights` requests of each kind. Self-calls are omitted, since they do
+/// not use the network.
+pub(crate) fn derive_edges(
+    requests: &[RequestKind],
+    weights: &[u32],
+    header_bytes: u64,
+) -> Vec<Edge> {
     let mut sums: BTreeMap<(usize, usize), CallTraffic> = BTreeMap::new();
-    for kind in requests {
+    for (kind, weight) in requests.iter().zip(weights) {
+        let weight = u64::from(*weight);
         for call in &kind.calls {
             for inner in call.steps.iter().flatten() {
                 let inner = &kind.calls[*inner];
                 let traffic = sums.entry((call.to, inner.to)).or_default();
-                traffic.calls += 1;
-                traffic.request += u64::from(inner.request_bytes);
-                traffic.response += u64::from(inner.response_bytes);
+                let add = |sum: u64, bytes| sum.saturating_add(weight * u64::from(bytes));
+                traffic.calls += weight;
+                traffic.request = add(traffic.request, inner.request_bytes);
+                traffic.response = add(traffic.response, inner.response_bytes);
             }
         }
     }
 
     sums.into_iter()
-        .filter(|((from, to), _)| from != to)
+        .filter(|((from, to), traffic)| from != to && traffic.calls > 0)
         .map(|((from, to), traffic)| {
             let (request, response) =
                 traffic.bytes(traffic.is_without_sizes().then_some(header_bytes));

@@ -16,13 +16,19 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod application;
 mod call_traffic;
 mod call_tree_builder;
 mod graph_document;
+mod graph_writer;
 mod mubench;
 mod request_kind;
 mod service_graph;
+#[doc(hidden)]
+pub mod traces;
 
+#[doc(hidden)]
+pub use application::{Application, CallTime, CallTimes};
 #[doc(hidden)]
 pub use call_traffic::{CallTraffic, HTTP_HEADER_BYTES};
 pub use graph_document::GraphError;

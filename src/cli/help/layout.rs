@@ -224,7 +224,7 @@ pub(super) const GROUPS: [(&str, &[&str], &[&str]); 7] = [
         "Plans and reports",
         &["report"],
         &[
-            "plan", "compare", "merge", "claims", "history", "policies", "policy",
+            "plan", "import", "compare", "merge", "claims", "history", "policies", "policy",
         ],
     ),
     (

@@ -1,5 +1,6 @@
 //! `longhaul place`: computes which node each service should run on.
 
+mod application;
 mod plot;
 mod report;
 mod solve;
@@ -18,11 +19,13 @@ use super::output_formatting;
 use super::shared_args::read_text;
 use super::shell_completion;
 use super::workloads::{ObjectiveArgs, Options, Outputs, TrafficSourceArgs, run_place};
+use longhaul_application::Application;
 use longhaul_core::formats;
 use longhaul_core::program::{YEAR, time};
 use longhaul_core::storage;
 use longhaul_core::text_decoding::decode;
 use longhaul_core::units::Span;
+use longhaul_experiment::traces_file::has_traces;
 use longhaul_formats::describe_work_model;
 use longhaul_matrix::DelayMatrix;
 use longhaul_policies::placement::files::{Files, Source};
@@ -76,7 +79,8 @@ pub(super) struct PlaceArgs {
     #[arg(long, conflicts_with_all = ["traffic", "delays", "nodes", "services", "from"])]
     example: bool,
     /// Table of the bytes sent between services, with the columns from,to,request,response, or
-    /// from,to,stress (the mean of request and response)
+    /// from,to,stress (the mean of request and response); or an application, as a service graph or
+    /// as traces
     #[arg(long, short, value_name = "FILE", required_unless_present_any = ["list", "example", "cluster"])]
     traffic: Option<PathBuf>,
     /// Matrix of one-way delays between the nodes, in any supported format
@@ -87,8 +91,9 @@ pub(super) struct PlaceArgs {
     /// File that lists the nodes, with their capacities and current usage
     #[arg(long = "capacities", alias = "nodes", short_alias = 'n', short = 'N', value_name = "FILE", required_unless_present_any = ["list", "example", "cluster"])]
     nodes: Option<PathBuf>,
-    /// File that lists the services, with their resource requests and allowed nodes
-    #[arg(long, short, value_name = "FILE", required_unless_present_any = ["list", "example", "cluster"])]
+    /// File that lists the services, with their resource requests and allowed nodes; optional
+    /// with an application
+    #[arg(long, short, value_name = "FILE")]
     services: Option<PathBuf>,
     /// File with the current placement: the node that each service runs on now
     #[arg(
@@ -224,6 +229,8 @@ struct PlacementInputFiles {
     nodes: NamedFile,
     services: NamedFile,
     current: Option<NamedFile>,
+    /// The source of the traffic, if that is no table.
+    application: Option<Application>,
 }
 
 /// Returns the built-in example, which is from TraDE.
@@ -234,6 +241,7 @@ fn example() -> anyhow::Result<PlacementInputFiles> {
         nodes: embedded("nodes.yaml", NODES),
         services: embedded("services.yaml", SERVICES),
         current: Some(embedded("current.yaml", CURRENT)),
+        application: None,
     })
 }
 
@@ -251,21 +259,42 @@ fn inputs(args: &PlaceArgs) -> anyhow::Result<PlacementInputFiles> {
         }
         return example();
     }
-    let (Some(traffic), Some(delays), Some(nodes), Some(services)) =
-        (&args.traffic, &args.delays, &args.nodes, &args.services)
-    else {
-        anyhow::bail!("--traffic, --matrix, --capacities and --services are required");
+    let (Some(path), Some(delays), Some(nodes)) = (&args.traffic, &args.delays, &args.nodes) else {
+        anyhow::bail!("--traffic, --matrix and --capacities are required");
     };
     let delays = args.split.load(delays)?;
-    let table = args.split.sheet.read_companion(traffic)?;
+    let (table, application) = traffic(args, path)?;
     args.split.sheet.check_used()?;
+
+    let traffic = named(path, table)?;
+    let nodes = read(nodes)?;
+    let services = match (&args.services, &application) {
+        (Some(file), _) => read(file)?,
+        (None, Some(application)) => named(path, application::services_file(application))?,
+        (None, None) => anyhow::bail!("--services is required with a table of traffic; add it"),
+    };
     Ok(PlacementInputFiles {
         delays,
-        traffic: named(traffic, decode(&table)?.into_owned())?,
-        nodes: read(nodes)?,
-        services: read(services)?,
+        traffic,
+        nodes,
+        services,
         current: args.from.as_deref().map(read).transpose()?,
+        application,
     })
+}
+
+/// Reads `--traffic`, and returns a table, or an empty table and an application.
+fn traffic(args: &PlaceArgs, path: &Path) -> anyhow::Result<(String, Option<Application>)> {
+    let application = if has_traces(path) {
+        application::from_traces(path)?
+    } else {
+        let text = decode(&args.split.sheet.read_companion(path)?)?.into_owned();
+        if !application::is_graph(&text) {
+            return Ok((text, None));
+        }
+        Application::parse(&path.display().to_string(), text.as_bytes())?
+    };
+    Ok((application::NO_TRAFFIC.to_owned(), Some(application)))
 }
 
 fn read(path: &Path) -> anyhow::Result<NamedFile> {
@@ -290,6 +319,9 @@ fn problem(args: &PlaceArgs) -> anyhow::Result<Problem> {
     .draft_with_notes(&inputs.delays)?;
     for note in notes {
         print_note(&note);
+    }
+    if let Some(application) = &inputs.application {
+        application::apply(application, &mut draft)?;
     }
     draft.weights = weights(&args.weights)?;
     draft.objective = Objective {

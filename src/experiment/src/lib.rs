@@ -72,5 +72,9 @@ pub mod search;
 #[doc(hidden)]
 pub mod session;
 pub mod time_scale;
+#[doc(hidden)]
+pub mod traces_file;
+#[doc(hidden)]
+pub mod traces_fit;
 pub mod trial_outcome;
 pub mod trials;

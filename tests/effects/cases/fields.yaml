@@ -357,6 +357,7 @@ subjects:
       - pinned=[shop, cart, stock]
       - "services={cart: {replicas: 2}}"
       - clients=c
+      - "services={cart: {replicas: 2, start: [a, c]}} routing=nearest"
       - start=random
       - duration=3s
       - warmUp=1s

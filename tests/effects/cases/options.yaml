@@ -573,6 +573,12 @@ subjects:
     forms: {plain: {setup: *runs, settings: BEFORE=one AFTER=two}}
   - name: claims
     forms: {plain: {setup: *runs, settings: RUNS=one, samples: [RUNS=two, --output=out.md, --intro=abc.csv]}}
+  - name: import
+    forms:
+      plain:
+        setup: sed s/cart/basket/ spans.json > other.json
+        settings: TRACES=spans.json --output=out.yaml
+        samples: [TRACES=other.json, --output=other.yaml, --output=shop.yaml --force]
   - name: merge
     forms:
       plain:

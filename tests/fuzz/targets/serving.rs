@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use longhaul_application::{Application, traces};
 use longhaul_core::yaml::{MAX_ERRORS, YamlLocation};
 use longhaul_dataplane::proxy;
 use longhaul_dataplane::serving::{FramingError, FramingParser};
@@ -79,6 +80,33 @@ pub(crate) fn application(bytes: &[u8]) {
                     .iter()
                     .all(|edge| edge.from.max(edge.to) < services)
             );
+        }
+    }
+}
+
+pub(crate) const SPANS: &[&str] = &[
+    r#"{"traceId":"1","id":"3","parentId":"2","localEndpoint":{"serviceName":"c"}},"#,
+    r#""kind":"CLIENT","#,
+    r#""shared":true,"#,
+    r#""duration":18446744073709551615,"#,
+    r#"{"result":"#,
+    "null",
+    "-1",
+    "1e300",
+    "[",
+    "]",
+    "{",
+    "}",
+    "\n",
+];
+
+/// Imports traces, and checks that the written application can be read back.
+pub(crate) fn spans(bytes: &[u8]) {
+    match traces::import(bytes) {
+        Err(error) => claims::message(&error),
+        Ok(imported) => {
+            let read = Application::parse("application", imported.to_yaml().as_bytes());
+            assert_eq!(read.ok(), Some(imported.application));
         }
     }
 }

@@ -5,12 +5,15 @@
 
 mod arrival_process;
 mod connection_pool;
+mod idle_responses;
 pub mod load;
 mod rate_profile;
 pub mod service;
 mod service_time;
 
 pub use arrival_process::{ArrivalProcess, RequestRate, RequestRateError};
+#[doc(hidden)]
+pub use idle_responses::idle_response_times;
 pub use rate_profile::{RateProfile, RateRamp};
 pub use service_time::{ServiceTime, ServiceTimeError};
 

@@ -14,6 +14,7 @@ use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, joined};
 use super::file_reader::PlanFileReader;
 use super::node_draws::{DrawDefault, NodeDraw};
 use super::topology::{Simulator, Topology};
+use super::traced_application;
 use crate::folder_listing;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::{Moment, Span};
@@ -92,8 +93,8 @@ impl ScenarioInput<'_> {
     }
 
     /// Declares that trials run placers. Returns `false` for a stored run that must keep the rules
-    /// of 0.7.0: `anew` is false by default, calls without sizes cost nothing in a placement, and
-    /// the trigger ignores timeouts.
+    /// of 0.7.0: `anew` is false by default, calls without sizes cost nothing in a placement, the
+    /// trigger ignores timeouts, and policies do not see the clients.
     #[doc(hidden)]
     pub fn has_revised_placers(&self) -> bool {
         self.has_revised_placers
@@ -187,7 +188,11 @@ impl ScenarioInput<'_> {
 
     /// Reads a file that the plan names.
     pub fn read(&self, path: &Path) -> Result<Vec<u8>, PlanBuildError> {
-        Ok((self.read)(path)?)
+        let bytes = (self.read)(path)?;
+        for warning in traced_application::warnings(&bytes) {
+            self.warn(&format!("{}: {warning}", path.display()));
+        }
+        Ok(bytes)
     }
 
     /// Returns the files in a folder that the plan names, or `None` if it is not a folder.

@@ -31,6 +31,7 @@ mod testbed_kind;
 mod testbed_options;
 pub(crate) mod topology;
 mod topology_overrides;
+pub(crate) mod traced_application;
 mod trial_id;
 mod value_conversion;
 pub(crate) mod value_override;

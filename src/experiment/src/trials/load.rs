@@ -11,6 +11,7 @@ use crate::plan::document::{self, PlanValueOverrides};
 use crate::plan::error_collector::ErrorCollector;
 use crate::plan::file_reader::PlanFileReader;
 use crate::plan::kind_section::parse;
+use crate::plan::traced_application::without_traces;
 use crate::plan::value_override::{applied, as_overrides};
 use crate::plan::{
     DocumentTree, DrawDefault, PlanBuildError, PlanError, PlanErrorKind, PlanOverride,
@@ -46,14 +47,15 @@ impl Plan {
     ) -> Result<Self, PlanError> {
         let bytes = read(path)?;
         let folder = path.parent().unwrap_or(Path::new(""));
-        let files = RefCell::new(BTreeMap::new());
+        let files = RefCell::new(BTreeMap::<_, Vec<u8>>::new());
         let read = |file: &Path| {
+            if let Some(bytes) = files.borrow().get(file) {
+                return Ok(bytes.clone());
+            }
             let path = folder.join(file);
             let bytes = read(&path).or_else(|error| folder_listing::read(&path).ok_or(error))?;
-            let mut files = files.borrow_mut();
-            files
-                .entry(file.to_path_buf())
-                .or_insert_with(|| bytes.clone());
+            let bytes = without_traces(&path, bytes)?;
+            files.borrow_mut().insert(file.to_path_buf(), bytes.clone());
             Ok(bytes)
         };
         let base = document::PlanValueOverrides {

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use longhaul_application::ServiceGraph;
+use longhaul_application::{CallTimes, ServiceGraph};
 use longhaul_core::units::{Moment, Rtt, Span};
 use longhaul_dataplane::workload::ServiceTime;
 use longhaul_external::PolicyConnection;
@@ -70,7 +70,8 @@ impl ToEngine for Rescheduling {
             load_test: engine::LoadTest::default(),
             draws_order: false,
             has_revised_moves: false,
-            counts_timeouts: false,
+            has_revised_placers: false,
+            call_times: CallTimes::new(),
         }
     }
 }

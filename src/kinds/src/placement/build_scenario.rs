@@ -1,7 +1,7 @@
 //! Builds [`PlacementScenario`] from its plan section and validates it against every topology.
 
 use crate::node_capacities::{capacities, slack};
-use longhaul_application::HTTP_HEADER_BYTES;
+use longhaul_application::{Application, HTTP_HEADER_BYTES};
 use longhaul_core::units::{Delay, Span};
 use longhaul_core::yaml::{Located, YamlLocation};
 use longhaul_experiment::plan::{
@@ -13,9 +13,7 @@ use longhaul_policies::placement::problem::{MAX_SERVICES, Weights};
 use super::plan_schema::{
     IdenticalServicesDocument, PlacementDocument, RandomServicesDocument, ServicesDocument,
 };
-use super::{
-    Capacity, InitialPlacement, PlacementScenario, RandomGraphSettings, ServiceGraph, ServiceSource,
-};
+use super::{Capacity, InitialPlacement, PlacementScenario, RandomGraphSettings, ServiceSource};
 
 pub(super) const STARTS: [(&str, InitialPlacement); 4] = [
     ("spread", InitialPlacement::Spread),
@@ -82,9 +80,18 @@ fn services(
                 0
             };
             let name = path.display().to_string();
+            let application =
+                Application::parse_with_headers(&name, &input.read(path)?, header_bytes)?;
+            if !application.pinned.is_empty() {
+                input.warn(&format!(
+                    "{name}: a plan for placement also moves the pinned services ({}); use one for \
+                     rescheduling to keep them in place",
+                    application.pinned_names().join(", ")
+                ));
+            }
             Ok(ServiceSource::Graph {
                 file: file.to_string_lossy().into_owned(),
-                graph: ServiceGraph::parse_with_headers(&name, &input.read(path)?, header_bytes)?,
+                graph: application.graph,
             })
         }
         ServicesDocument::Generated(generated) => {

@@ -4,9 +4,10 @@ use std::ffi::OsStr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use longhaul_application::ServiceGraph;
+use longhaul_application::{Application, ServiceGraph};
 use longhaul_core::units::{Rtt, Span};
 use longhaul_core::yaml::{FromStrValue, Located, OrderedMap};
+use longhaul_dataplane::workload::ServiceTime;
 use longhaul_policies::placement::trade::rescheduling_trigger::Rule;
 
 use super::plan_schema::{
@@ -42,14 +43,16 @@ pub(super) const TRAFFIC_UNITS: [(&str, TrafficUnit); 2] =
 pub(super) fn rescheduling(input: &ScenarioInput) -> Result<ReschedulingScenario, PlanBuildError> {
     let own: PlanSections = input.parse()?;
     let document = &own.rescheduling.value;
+    let speed = document.service.as_ref();
     let independent = check_all([
         failure_of(times(&document.duration, document.warm_up.as_ref())),
         failure_of(start(document.start.as_ref())),
-        failure_of(service_time(&document.service.time)),
-        failure_of(cores(document.service.cores.as_ref())),
+        failure_of(speed.map(|speed| service_time(&speed.time)).transpose()),
+        failure_of(cores(speed.and_then(|speed| speed.cores.as_ref()))),
         failure_of(watch(&document.trigger, document.traffic.as_ref())),
     ]);
     let ((), (application, text)) = both(independent, application(&document.application, input))?;
+    warn_of_unplaced_stores(document, &application, input);
     let mut built = without_events(document, application, input)?;
     built.text = text;
     built.changes = timeline(input, &own.timeline, built.duration, |event, location| {
@@ -74,25 +77,25 @@ pub(super) fn rescheduling(input: &ScenarioInput) -> Result<ReschedulingScenario
 fn application(
     Located { value, spot }: &Located<ApplicationDocument>,
     input: &ScenarioInput,
-) -> Result<(ServiceGraph, String), PlanBuildError> {
+) -> Result<(Application, String), PlanBuildError> {
     let (application, text) = match value {
         ApplicationDocument::File(path) => {
             let bytes = input.read(path)?;
-            let application = ServiceGraph::parse(&path.display().to_string(), &bytes)?;
+            let application = Application::parse(&path.display().to_string(), &bytes)?;
             (application, String::from_utf8_lossy(&bytes).into_owned())
         }
         ApplicationDocument::Inline(fields) => {
             let mut fields = fields.clone();
             fields.insert("apiVersion", "longhaul/v1".into());
             let text = fields.to_string();
-            let application = ServiceGraph::parse("application", text.as_bytes());
+            let application = Application::parse("application", text.as_bytes());
             // Locations in the generated text would mean nothing to the plan's author.
             let application = application
                 .map_err(|error| (*spot, PlanErrorKind::Form(error.message().to_owned())))?;
             (application, text)
         }
     };
-    if application.requests.is_empty() {
+    if application.graph.requests.is_empty() {
         let what = "request type in the application's `requests`";
         return Err((*spot, PlanErrorKind::NoneOf(what)).into());
     }
@@ -126,10 +129,64 @@ pub(super) fn start(given: Option<&Located<String>>) -> Result<InitialPlacement,
     word(given, "start", &STARTS)
 }
 
+/// Warns of services that the application pins, but whose node the plan does not mention.
+fn warn_of_unplaced_stores(
+    document: &ReschedulingDocument,
+    application: &Application,
+    input: &ScenarioInput,
+) {
+    let started = document
+        .services
+        .0
+        .iter()
+        .filter(|(_, settings)| settings.start.is_some());
+    let named: Vec<&str> = (document.pinned.0.iter().map(|(name, _)| name))
+        .chain(started.map(|(name, _)| name))
+        .map(|name| name.value.as_str())
+        .collect();
+
+    let mut stores = application.pinned_names();
+    stores.retain(|store| !named.contains(store));
+    if let Some(first) = stores.first() {
+        input.warn(&format!(
+            "the application pins {}, wherever `start` puts them; name their nodes, as in \
+             `pinned: {{{first}: NODE}}`",
+            stores.join(", ")
+        ));
+    }
+}
+
+/// Returns the processing time of all services, which is zero if the calls have their own times.
+fn processing_time(
+    document: &ReschedulingDocument,
+    application: &Application,
+) -> Result<ServiceTime, LocatedPlanError> {
+    if let Some(speed) = &document.service {
+        return service_time(&speed.time);
+    }
+
+    let calls: usize = application
+        .graph
+        .requests
+        .iter()
+        .map(|kind| kind.calls.len())
+        .sum();
+    match calls - application.times.len() {
+        0 => Ok(ServiceTime::Fixed(Span::ZERO)),
+        untimed => {
+            let message = format!(
+                "missing field `service`, as {untimed} of the application's {calls} calls have no \
+                 `time`; add `service: {{time: {{fixed: 1ms}}}}`"
+            );
+            Err((document.application.spot, PlanErrorKind::Form(message)))
+        }
+    }
+}
+
 /// Builds the scenario without its events.
 fn without_events(
     document: &ReschedulingDocument,
-    application: ServiceGraph,
+    application: Application,
     input: &ScenarioInput,
 ) -> Result<ReschedulingScenario, PlanBuildError> {
     let (duration, warm_up) = times(&document.duration, document.warm_up.as_ref())?;
@@ -137,10 +194,20 @@ fn without_events(
         .pinned
         .0
         .iter()
-        .map(|(at, _)| service(&at.value, at.spot, &application));
+        .map(|(at, _)| service(&at.value, at.spot, &application.graph));
     let load = load(&document.load, duration, &application, input);
-    let (capacities, (pinned, load)) =
-        both(capacities(&document.nodes, input), both(all(pinned), load))?;
+    let time = processing_time(document, &application);
+    let ((capacities, time), (mut pinned, load)) = both(
+        both(capacities(&document.nodes, input), time),
+        both(all(pinned), load),
+    )?;
+    for service in &application.pinned {
+        if !pinned.contains(service) {
+            pinned.push(*service);
+        }
+    }
+    // The time of a call includes its way within a node.
+    let local_rtt = Rtt::from_micros(if application.times.is_empty() { 500 } else { 0 });
     let file = match &document.application.value {
         ApplicationDocument::File(path) => path.file_name().unwrap_or_default(),
         ApplicationDocument::Inline(_) => OsStr::new("defined in the plan"),
@@ -150,7 +217,7 @@ fn without_events(
         load_test: LoadTest::default(),
         draws_order: input.draws_order(),
         has_revised_moves: input.has_revised_moves(),
-        counts_timeouts: input.has_revised_placers(),
+        has_revised_placers: input.has_revised_placers(),
         duration,
         warm_up,
         file: file.to_string_lossy().into_owned(),
@@ -158,17 +225,21 @@ fn without_events(
         pinned,
         initial: start(document.start.as_ref())?,
         load,
-        time: service_time(&document.service.time)?,
-        cores: cores(document.service.cores.as_ref())?,
+        time,
+        cores: cores(
+            document
+                .service
+                .as_ref()
+                .and_then(|speed| speed.cores.as_ref()),
+        )?,
         timeout: document.timeout.map_or(Span::from_secs(3), |text| text.0),
-        local_rtt: document
-            .local_rtt
-            .map_or(Rtt::from_micros(500), |text| text.0),
+        local_rtt: document.local_rtt.map_or(local_rtt, |text| text.0),
         start_time: document
             .start_time
             .map_or(Span::from_secs(2), |text| text.0),
         trigger: watch(&document.trigger, document.traffic.as_ref())?,
-        application,
+        application: application.graph,
+        call_times: application.times,
         text: String::new(),
         changes: Vec::new(),
     })
@@ -177,11 +248,11 @@ fn without_events(
 pub(super) fn load(
     at: &Located<LoadDocument>,
     duration: Span,
-    graph: &ServiceGraph,
+    application: &Application,
     input: &ScenarioInput,
 ) -> Result<Load, PlanBuildError> {
     let document = &at.value;
-    let even = 1.0 / graph.requests.len() as f64;
+    let graph = &application.graph;
     let is_timed = document.arrivals.is_some() || !document.stages.is_empty();
     let source = match (document.rate, &document.trace) {
         (Some(rate), None) => {
@@ -194,7 +265,7 @@ pub(super) fn load(
     Ok(Load {
         source,
         mix: match &document.mix {
-            None => vec![even; graph.requests.len()],
+            None => application.mix(),
             Some(at) => mix(at, graph)?,
         },
     })

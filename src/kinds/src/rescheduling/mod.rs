@@ -4,6 +4,7 @@
 //! policy computes a new placement, and services move under load.
 
 mod build_scenario;
+mod client_nodes;
 mod cluster;
 mod experiment_kind;
 mod figures;
@@ -14,6 +15,7 @@ mod metrics;
 mod migration;
 mod placement_table;
 mod plan_schema;
+mod replica_traffic;
 mod request_generator;
 mod rescheduler;
 mod scenario_description;
@@ -29,7 +31,7 @@ pub(crate) use service_layout::ServiceLayout;
 
 pub use crate::node_capacities::NodeCapacities;
 use crate::shared_plan_fields::ReplacementMatrix;
-use longhaul_application::ServiceGraph;
+use longhaul_application::{CallTimes, ServiceGraph};
 use longhaul_core::units::{Delay, Moment, Rtt, Span};
 use longhaul_dataplane::workload::load::RequestTrace;
 use longhaul_dataplane::workload::{RateProfile, ServiceTime};
@@ -71,9 +73,11 @@ pub struct ReschedulingScenario {
     /// False for a stored run whose labs ignore `start_time`, and whose policies do not see calls
     /// without sizes.
     pub(crate) has_revised_moves: bool,
-    /// False for a stored run whose trigger ignores timeouts, and in a cluster, where the
-    /// controller decides.
-    pub(crate) counts_timeouts: bool,
+    /// False for a stored run whose trigger ignores timeouts and whose policies do not see the
+    /// clients, and in a cluster, where the controller decides.
+    pub(crate) has_revised_placers: bool,
+    /// Times that calls take after their processing, without a core.
+    pub(crate) call_times: CallTimes,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -183,6 +187,8 @@ pub enum TrafficUnit {
     Calls,
 }
 
+#[cfg(test)]
+mod client_tests;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]

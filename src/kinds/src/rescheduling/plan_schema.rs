@@ -10,6 +10,8 @@ use serde::{Deserialize, Deserializer};
 #[cfg(feature = "schema")]
 use super::build_scenario::{STARTS, TRAFFIC_UNITS};
 use super::load_test::LoadTestDocument;
+#[cfg(feature = "schema")]
+use super::service_layout::ROUTINGS;
 use crate::node_capacities::NodesDocument;
 #[cfg(feature = "schema")]
 use crate::shared_plan_fields::ARRIVALS;
@@ -42,7 +44,7 @@ longhaul_core::written_as!(super::ReschedulingScenario: PlanSections);
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct ReschedulingDocument {
-    /// Service graph, inline or as the path of a file.
+    /// Service graph, inline or as the path of a file, or the path of a file with traces.
     pub(super) application: Located<ApplicationDocument>,
     /// Capacities of the nodes, or the path of a file that lists them.
     pub(super) nodes: Located<NodesDocument>,
@@ -52,8 +54,11 @@ pub(super) struct ReschedulingDocument {
     /// Settings of single services, by name.
     #[serde(default)]
     pub(super) services: OrderedMap<ServiceSettingsDocument>,
-    /// Node of the clients.
-    pub(super) clients: Option<Located<String>>,
+    /// Node of the clients, or several nodes with their weights, such as `{n1: 3, n2: 1}`.
+    pub(super) clients: Option<Located<ClientsDocument>>,
+    /// Replica that receives a call: `round-robin` or `nearest`. Default: `round-robin`.
+    #[cfg_attr(feature = "schema", schemars(extend("words" = ROUTINGS.map(|it| it.0))))]
+    pub(super) routing: Option<Located<String>>,
     /// Initial placement: `kubernetes`, `spread` or `random`. Default: `kubernetes`.
     #[cfg_attr(feature = "schema", schemars(extend("words" = STARTS.map(|it| it.0))))]
     pub(super) start: Option<Located<String>>,
@@ -65,8 +70,8 @@ pub(super) struct ReschedulingDocument {
     pub(super) load: Located<LoadDocument>,
     /// Steps of load that measure the throughput after `duration`.
     pub(super) load_test: Option<Located<LoadTestDocument>>,
-    /// Speed of all services.
-    pub(super) service: ServiceDocument,
+    /// Speed of all services. Optional if every call of the application has a `time`.
+    pub(super) service: Option<ServiceDocument>,
     /// Time until a client gives up on a request.
     pub(super) timeout: Option<FromStrValue<Span>>,
     /// Round-trip time within a node.
@@ -85,7 +90,7 @@ pub(super) struct ReschedulingDocument {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct ServiceSettingsDocument {
-    /// Number of instances, which receive calls in turn.
+    /// Number of instances.
     pub(super) replicas: Option<Located<usize>>,
     /// Processing time of a call on one core.
     pub(super) time: Option<Located<ServiceTimeDocument>>,
@@ -116,6 +121,53 @@ impl OneOrMoreNames {
             value,
             spot: location,
         })
+    }
+}
+
+/// The nodes of the clients, each with its weight.
+#[derive(Debug)]
+pub(super) struct ClientsDocument(pub(super) Vec<(String, f64)>);
+
+#[cfg(feature = "schema")]
+longhaul_core::written_as!(ClientsDocument: String, Vec<String>, OrderedMap<f64>);
+
+impl<'de> Deserialize<'de> for ClientsDocument {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(ClientsVisitor)
+    }
+}
+
+struct ClientsVisitor;
+
+impl<'de> Visitor<'de> for ClientsVisitor {
+    type Value = ClientsDocument;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a node, a list of nodes, or nodes with weights, such as {n1: 3, n2: 1}")
+    }
+
+    fn visit_str<E: Error>(self, name: &str) -> Result<ClientsDocument, E> {
+        Ok(ClientsDocument(vec![(name.to_owned(), 1.0)]))
+    }
+
+    /// Nodes may have numbers as their names.
+    fn visit_u64<E: Error>(self, number: u64) -> Result<ClientsDocument, E> {
+        self.visit_str(&number.to_string())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<ClientsDocument, A::Error> {
+        let names = Vec::<String>::deserialize(SeqAccessDeserializer::new(list))?;
+        Ok(ClientsDocument(
+            names.into_iter().map(|name| (name, 1.0)).collect(),
+        ))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<ClientsDocument, A::Error> {
+        let weights = OrderedMap::<f64>::deserialize(MapAccessDeserializer::new(map))?.0;
+        let weights = weights
+            .into_iter()
+            .map(|(name, weight)| (name.value, weight));
+        Ok(ClientsDocument(weights.collect()))
     }
 }
 

@@ -75,7 +75,7 @@ impl Iterator for RequestGenerator<'_> {
 
 /// Makes a weighted choice: returns the index at which the cumulative sum of `shares` passes `at`,
 /// a number from 0 to 1.
-fn drawn(shares: &[f64], at: f64) -> usize {
+pub(super) fn drawn(shares: &[f64], at: f64) -> usize {
     let mut sum = 0.0;
     let found = shares.iter().position(|share| {
         sum += share;

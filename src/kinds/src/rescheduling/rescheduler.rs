@@ -7,19 +7,20 @@ use longhaul_application::{CallTraffic, GraphService, HTTP_HEADER_BYTES, KILOBYT
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Moment};
 use longhaul_external::placement_protocol::{QueryContext, ReschedulingTrigger};
-use longhaul_policies::placement::problem::{Draft, Edge, Service, ServiceIndex};
+use longhaul_policies::placement::problem::{Draft, Service, ServiceIndex};
 use longhaul_policies::placement::trade::rescheduling_decision;
 use longhaul_policies::placement::trade::rescheduling_trigger::{Reason, Seen, Trigger};
 use longhaul_policies::placement::trade::stress::{Counters, StressGraph};
 use longhaul_policies::placement::{Cost, NO_DEADLINE, Placement, Placer, Problem, ProblemError};
 
-use super::service_layout::Replica;
+use super::replica_traffic::ReplicaTraffic;
+use super::service_layout::{Replica, Routing};
 use super::{NodeCapacities, ReschedulingScenario, TrafficUnit, TriggerSettings};
 use crate::drawn_order::TrialOrder;
 use crate::node_capacities::resources;
 use longhaul_experiment::kind_traits::Trial;
 
-/// Traffic between services, by caller and service.
+/// Traffic by caller and service. Clients count as callers if policies see them.
 pub(super) type ServiceTrafficMap = BTreeMap<(ServiceIndex, ServiceIndex), CallTraffic>;
 
 /// Request and traffic counters, accumulated since the start of the load.
@@ -37,6 +38,7 @@ pub(super) struct ServicesAndNodes<'a> {
     pub nodes: &'a [NodeName],
     pub capacities: &'a NodeCapacities,
     pub replicas: Vec<Replica>,
+    pub routing: Routing,
     /// The order for the initial placement, which all strategies share.
     pub order: TrialOrder,
     pub policy_order: TrialOrder,
@@ -53,6 +55,7 @@ impl<'a> ServicesAndNodes<'a> {
             nodes,
             capacities: &plan.capacities,
             replicas: plan.layout.replicas(services.len(), nodes),
+            routing: plan.layout.routing,
             order,
             policy_order: order.for_policy(trial),
         }
@@ -74,60 +77,6 @@ impl<'a> ServicesAndNodes<'a> {
             current,
             group: 0,
         }
-    }
-
-    /// Returns all pairs of a replica of `from` and a replica of `to`. Traffic between the two
-    /// services is split evenly over these pairs.
-    fn pairs(&self, from: ServiceIndex, to: ServiceIndex) -> Vec<(usize, usize)> {
-        let [sources, targets] = [from, to].map(|service| {
-            let further = self.services.len()..self.replicas.len();
-            let further = further.filter(|index| self.replicas[*index].service == service);
-            std::iter::once(service).chain(further).collect::<Vec<_>>()
-        });
-        sources
-            .iter()
-            .flat_map(|source| targets.iter().map(|target| (*source, *target)))
-            .collect()
-    }
-
-    /// Returns the calls between replicas, which are numbered as the policy sees them.
-    pub(super) fn split_calls(
-        &self,
-        calls: &BTreeMap<(usize, usize), u64>,
-    ) -> BTreeMap<(usize, usize), u64> {
-        let names: Vec<String> = self
-            .replicas
-            .iter()
-            .map(|replica| self.service(replica, None).name)
-            .collect();
-        let positions = self
-            .policy_order
-            .service_positions(names.iter().map(String::as_str));
-        let mut split = BTreeMap::new();
-        for ((from, to), calls) in calls {
-            let pairs = self.pairs(*from, *to);
-            split.extend(pairs.iter().map(|(from, to)| {
-                (
-                    (positions[*from], positions[*to]),
-                    calls.div_ceil(pairs.len() as u64),
-                )
-            }));
-        }
-        split
-    }
-
-    fn split_edges(&self, edges: &[Edge]) -> Vec<Edge> {
-        let mut split = Vec::new();
-        for edge in edges {
-            let pairs = self.pairs(edge.from, edge.to);
-            split.extend(pairs.iter().map(|(from, to)| Edge {
-                from: *from,
-                to: *to,
-                request: edge.request.div_ceil(pairs.len() as u64),
-                response: edge.response.div_ceil(pairs.len() as u64),
-            }));
-        }
-        split
     }
 }
 
@@ -165,7 +114,7 @@ impl Rescheduler {
         if !plan.has_revised_moves {
             rescheduler.header_bytes = 0;
         }
-        if plan.counts_timeouts {
+        if plan.has_revised_placers {
             rescheduler.trigger = rescheduler.trigger.with_timeout(plan.timeout);
         }
         rescheduler
@@ -279,6 +228,26 @@ impl Rescheduler {
         graph
     }
 
+    /// Returns the split of the counted traffic under the row-major matrix `delays`.
+    pub(super) fn replica_traffic<'a>(
+        &self,
+        services_and_nodes: &'a ServicesAndNodes<'a>,
+        running: &'a Placement,
+        delays: &'a [Delay],
+    ) -> ReplicaTraffic<'a> {
+        let pairs = self
+            .counters
+            .back()
+            .into_iter()
+            .flat_map(|last| last.traffic.keys());
+        ReplicaTraffic::new(
+            services_and_nodes,
+            running,
+            delays,
+            pairs.map(|(from, _)| *from),
+        )
+    }
+
     /// Computes a placement from the traffic in the sliding window and the row-major matrix
     /// `delays`.
     pub(super) fn decide(
@@ -288,7 +257,13 @@ impl Rescheduler {
         delays: Vec<Delay>,
         placer: &mut dyn Placer,
     ) -> Result<PlacementDecision, ProblemError> {
-        let problem = problem(services_and_nodes, running, &self.traffic(), delays)?;
+        let replicas = self.replica_traffic(services_and_nodes, running, &delays);
+        let problem = Problem::new(Draft {
+            services: replicas.services(),
+            edges: replicas.split_edges(self.traffic().edges()),
+            delays,
+            ..empty(services_and_nodes)
+        })?;
         let ordered = services_and_nodes.policy_order.apply(&problem)?;
         let rescheduling_decision::ReschedulingDecision {
             placement: found,
@@ -311,24 +286,6 @@ impl Rescheduler {
             after,
         })
     }
-}
-
-/// Builds the placement problem of the running services.
-fn problem(
-    services_and_nodes: &ServicesAndNodes,
-    running: &Placement,
-    traffic: &StressGraph,
-    delays: Vec<Delay>,
-) -> Result<Problem, ProblemError> {
-    let replicas = services_and_nodes.replicas.iter().zip(running.nodes());
-    Problem::new(Draft {
-        services: replicas
-            .map(|(replica, node)| services_and_nodes.service(replica, Some(*node)))
-            .collect(),
-        edges: services_and_nodes.split_edges(traffic.edges()),
-        delays,
-        ..empty(services_and_nodes)
-    })
 }
 
 /// Returns an incomplete placement problem that has the nodes but no services yet.
@@ -451,6 +408,7 @@ mod tests {
                 nodes: &nodes,
                 capacities: &capacities,
                 replicas: crate::rescheduling::ServiceLayout::default().replicas(2, &nodes),
+                routing: Routing::InTurn,
                 order: TrialOrder::Listed,
                 policy_order: TrialOrder::Listed,
             };

@@ -13,8 +13,13 @@ impl ReschedulingScenario {
         let services = graph.services.len();
         description.add("application", format!("{}: {services} services", self.file));
         description.add("requests", self.requests_in_words());
-        description.add("processing time per service", time_in_words(self.time));
-        description.add("cores per service", self.cores);
+        if !self.call_times.is_empty() {
+            description.add("time per call", "from the application, without a core");
+        }
+        if self.call_times.is_empty() || self.time.mean() > Span::ZERO {
+            description.add("processing time per service", time_in_words(self.time));
+            description.add("cores per service", self.cores);
+        }
         description.add("client timeout", self.timeout);
         for (subject, capacity) in self.capacities.in_words() {
             description.add(&subject, capacity);
@@ -66,7 +71,7 @@ impl ReschedulingScenario {
 
     pub(super) fn trigger_in_words(&self) -> String {
         let rule = &self.trigger.rule;
-        let timeouts = if self.counts_timeouts {
+        let timeouts = if self.has_revised_placers {
             ", timeouts included,"
         } else {
             ""

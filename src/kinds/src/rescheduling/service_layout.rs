@@ -1,4 +1,4 @@
-//! Per-service settings, and the node that the clients run on.
+//! Per-service settings, the nodes of the clients, and the routing to replicas.
 //!
 //! Policies place *replicas*. The first replica of a service has the same index as the service.
 //! Additional replicas are numbered after all first replicas.
@@ -9,22 +9,37 @@ use longhaul_application::ServiceGraph;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::yaml::{Located, YamlLocation};
 use longhaul_dataplane::workload::ServiceTime;
-use longhaul_policies::placement::Placement;
 use longhaul_policies::placement::problem::ServiceIndex;
 
 use super::ReschedulingScenario;
-use super::plan_schema::{ReschedulingDocument, ServiceSettingsDocument};
+use super::plan_schema::{ClientsDocument, ReschedulingDocument, ServiceSettingsDocument};
 use crate::node_capacities::known;
-use crate::shared_plan_fields::{cores, service_time, time_in_words, unknown};
+use crate::shared_plan_fields::{cores, service_time, time_in_words, unknown, word};
 use longhaul_experiment::kind_traits::ScenarioDescription;
 use longhaul_experiment::plan::{LocatedPlanError, PlanErrorKind, ScenarioInput, out_of_range};
 
 const MAX_REPLICAS: usize = 100;
 
+pub(super) const ROUTINGS: [(&str, Routing); 2] = [
+    ("round-robin", Routing::InTurn),
+    ("nearest", Routing::Nearest),
+];
+
+/// The choice of the replica that receives a call.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Routing {
+    #[default]
+    InTurn,
+    /// The replica with the shortest round trip from the caller.
+    Nearest,
+}
+
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ServiceLayout {
     services: BTreeMap<ServiceIndex, ServiceSettings>,
-    clients: Option<NodeName>,
+    /// The nodes of the clients, with their shares of the requests.
+    clients: Vec<(NodeName, f64)>,
+    pub(super) routing: Routing,
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -69,6 +84,41 @@ pub(super) fn node(
         .map_err(|_| unknown(name.spot, "node", &name.value, String::new()))?;
     known(&parsed, name.spot, input.topologies)?;
     Ok(parsed)
+}
+
+/// Returns the nodes of the clients, with shares that sum to 1.
+fn clients(
+    at: &Located<ClientsDocument>,
+    input: &ScenarioInput,
+) -> Result<Vec<(NodeName, f64)>, LocatedPlanError> {
+    let mut clients = Vec::new();
+    for (name, weight) in &at.value.0 {
+        if !(0.0..=1e6).contains(weight) {
+            return Err(out_of_range(
+                at.spot,
+                "a weight",
+                weight,
+                "from 0 to 1000000",
+            ));
+        }
+        let name = Located {
+            value: name.clone(),
+            spot: at.spot,
+        };
+        clients.push((node(&name, input)?, *weight));
+    }
+
+    let sum: f64 = clients.iter().map(|(_, weight)| weight).sum();
+    if sum <= 0.0 {
+        return Err((
+            at.spot,
+            PlanErrorKind::NoneOf("node with a weight in `clients`"),
+        ));
+    }
+    Ok(clients
+        .into_iter()
+        .map(|(name, weight)| (name, weight / sum))
+        .collect())
 }
 
 fn position(nodes: &[NodeName], name: &NodeName) -> Option<NodeIndex> {
@@ -161,11 +211,8 @@ impl ServiceLayout {
     ) -> Result<Self, LocatedPlanError> {
         let mut layout = Self {
             services: BTreeMap::new(),
-            clients: document
-                .clients
-                .as_ref()
-                .map(|name| node(name, input))
-                .transpose()?,
+            clients: (document.clients.as_ref()).map_or(Ok(Vec::new()), |at| clients(at, input))?,
+            routing: word(document.routing.as_ref(), "routing", &ROUTINGS)?,
         };
         for (name, settings) in &document.services.0 {
             let index = service(&name.value, name.spot, graph)?;
@@ -223,21 +270,27 @@ impl ServiceLayout {
             .collect()
     }
 
-    /// Returns the node that runs the clients whose requests enter the application at service
-    /// `entry`.
-    pub(super) fn clients(
-        &self,
-        entry: ServiceIndex,
-        start: &Placement,
-        nodes: &[NodeName],
-    ) -> NodeIndex {
-        let named = self.clients.as_ref().and_then(|name| position(nodes, name));
-        named.unwrap_or_else(|| start.node(entry))
+    /// Returns the nodes that the plan names for the clients, and their shares.
+    pub(super) fn client_shares(&self, nodes: &[NodeName]) -> (Vec<NodeIndex>, Vec<f64>) {
+        let clients = self.clients.iter();
+        clients
+            .filter_map(|(name, share)| Some((position(nodes, name)?, *share)))
+            .unzip()
     }
 
     pub(super) fn describe(&self, graph: &ServiceGraph, description: &mut ScenarioDescription) {
-        if let Some(node) = &self.clients {
-            description.add("clients run on", node);
+        match self.clients.as_slice() {
+            [] => {}
+            [(node, _)] => description.add("clients run on", node),
+            several => {
+                let shares = several
+                    .iter()
+                    .map(|(node, share)| format!("{node} ({:.0} %)", share * 100.0));
+                description.add("clients run on", shares.collect::<Vec<_>>().join(", "));
+            }
+        }
+        if self.routing == Routing::Nearest {
+            description.add("calls go to", "the nearest replica");
         }
         for (service, settings) in &self.services {
             let mut parts = Vec::new();

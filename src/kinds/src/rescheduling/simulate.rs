@@ -3,6 +3,8 @@
 mod event;
 mod load_test_clients;
 mod network;
+mod routing;
+mod running_application;
 mod slab;
 
 use std::collections::BTreeSet;
@@ -11,7 +13,6 @@ use rand_chacha::ChaCha8Rng;
 
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Moment, Rtt, Span};
-use longhaul_matrix::DelayMatrix;
 use longhaul_policies::placement::Placement;
 use longhaul_sim::{
     EventQueue, FifoServer, PathRates, RandomStreams, SendOutcome, SimulatedNetwork,
@@ -22,18 +23,19 @@ use self::load_test_clients::LoadTestClients;
 use self::network::{LossyPaths, network};
 use self::slab::Slab;
 use super::ReschedulingScenario;
+use super::client_nodes::ClientNodes;
 use super::initial_placement::{begin, overload_caveat};
 use super::load_test::add_results;
 use super::metrics::{FinishedRequest, RequestStats};
-use super::migration::{InstanceCommand, InstanceEvent, ServiceInstanceId};
+use super::migration::{InstanceEvent, ServiceInstanceId};
 use super::placement_table;
 use super::request_generator::RequestGenerator;
 use super::rescheduler::LoadCounters;
 use super::service_times::ServiceTimeHistogram;
 use super::trial_driver::{PlacementDecider, RunningApplication, TrialDriver};
 use longhaul_application::HTTP_HEADER_BYTES;
+use longhaul_dataplane::workload::ServiceTime;
 use longhaul_experiment::kind_traits::{SimulationResult, Trial, TrialClock, TrialError};
-use longhaul_experiment::link_change_event::LinkChangeEvent;
 
 /// An instance of a service.
 #[derive(Debug)]
@@ -68,9 +70,10 @@ struct InFlightCall {
 struct ClientRequest {
     kind: usize,
     sent: Moment,
-    /// Service time of each call. It is drawn in advance, so that a request costs the same wherever
-    /// the services run.
-    works: Vec<Span>,
+    node: NodeIndex,
+    /// Time of each call on a core, and afterwards without one. Both are drawn in advance, so that
+    /// a request costs the same wherever the services run.
+    works: Vec<(Span, Span)>,
 }
 
 /// Simulates a trial in which the given policy or program places the services.
@@ -128,8 +131,8 @@ struct SimulatedApplication<'a> {
     rates: PathRates,
     loss: LossyPaths,
     instances: Vec<SimulatedInstance>,
-    /// The node that the clients run on, for each request kind.
-    clients: Vec<NodeIndex>,
+    clients: ClientNodes,
+    shows_clients: bool,
     requests: Slab<ClientRequest>,
     calls: Slab<InFlightCall>,
     /// The send time and kind of each remaining request.
@@ -149,11 +152,6 @@ impl<'a> SimulatedApplication<'a> {
         let layout = &plan.layout;
         let nodes = trial.topology.matrix.names();
         let services = plan.application.services.len();
-        let clients = plan
-            .application
-            .requests
-            .iter()
-            .map(|kind| layout.clients(kind.calls[0].to, placement, nodes));
         let (network, rates, loss) = network(plan, trial);
         let regular = RequestGenerator::new(plan, trial.streams);
         let mut world = Self {
@@ -168,7 +166,8 @@ impl<'a> SimulatedApplication<'a> {
             rates,
             loss,
             instances: Vec::new(),
-            clients: clients.collect(),
+            clients: ClientNodes::new(plan, trial, placement),
+            shows_clients: plan.shows_clients(),
             requests: Slab::default(),
             calls: Slab::default(),
             sends: Box::new(regular.chain(plan.load_test.sends(trial.streams))),
@@ -206,9 +205,9 @@ impl<'a> SimulatedApplication<'a> {
             SimulationEvent::Arrive(call) => {
                 self.calls.all[call].arrived = now;
                 let arrived = self.calls.all[call];
-                let work = self.requests.all[arrived.request].works[arrived.index];
+                let (work, wait) = self.requests.all[arrived.request].works[arrived.index];
                 let done = self.instances[arrived.instance].cores.take(now, work);
-                self.queue.at(done, SimulationEvent::Worked(call));
+                self.queue.at(done + wait, SimulationEvent::Worked(call));
             }
             SimulationEvent::Again(call, direction, losses) => {
                 self.transmit(now, call, direction, losses);
@@ -236,25 +235,32 @@ impl<'a> SimulatedApplication<'a> {
 
     fn send(&mut self, now: Moment, kind: usize) {
         self.schedule_send();
-        let works = self.plan.application.requests[kind]
-            .calls
-            .iter()
-            .map(|call| {
-                self.plan
-                    .service_time(call.to)
-                    .draw(&mut self.service_time_rng)
-            })
-            .collect();
-        if self.plan.is_load_test(now) && !self.load_test.admit(self.clients[kind], kind, now) {
-            return;
+        let plan = self.plan;
+        let rng = &mut self.service_time_rng;
+        let calls = plan.application.requests[kind].calls.iter().enumerate();
+        let works = calls.map(|(index, call)| {
+            let work = plan.service_time(call.to).draw(rng);
+            let time = plan.call_times.get(&(kind, index));
+            (
+                work,
+                time.map_or(Span::ZERO, |time| ServiceTime::from(*time).draw(rng)),
+            )
+        });
+        let request = ClientRequest {
+            kind,
+            sent: now,
+            node: self.clients.draw(kind),
+            works: works.collect(),
+        };
+
+        let node = request.node;
+        if !plan.is_load_test(now) || self.load_test.admit(node, kind, now) {
+            let request = self.requests.add(request);
+            self.call(now, request, 0, None, node);
         }
-        let sent = now;
-        let request = self.requests.add(ClientRequest { kind, sent, works });
-        self.call(now, request, 0, None, self.clients[kind]);
     }
 
-    /// Sends a call to one instance of its service. Instances are chosen round-robin, starting with
-    /// the newest.
+    /// Sends a call to one instance of its service.
     fn call(
         &mut self,
         now: Moment,
@@ -265,16 +271,7 @@ impl<'a> SimulatedApplication<'a> {
     ) {
         let kind = self.requests.all[request].kind;
         let service = self.plan.application.requests[kind].calls[index].to;
-        let turn = self.turns[service] % self.plan.layout.replica_count(service);
-        self.turns[service] += 1;
-        let open = (0..self.instances.len())
-            .rev()
-            .filter(|index| {
-                self.instances[*index].service == service && self.instances[*index].is_open
-            })
-            .nth(turn);
-        // A migration closes an instance only after another is open.
-        let instance = open.unwrap_or(service);
+        let instance = self.route(service, from);
         self.instances[instance].in_flight += 1;
         let call = self.calls.add(InFlightCall {
             request,
@@ -353,16 +350,19 @@ impl<'a> SimulatedApplication<'a> {
     fn answered(&mut self, now: Moment, number: usize) -> Option<InstanceEvent> {
         let call = self.calls.all[number];
         self.calls.free.push(number);
-        match call.parent {
-            Some(parent) => {
-                self.count(&call, parent);
-                let waiting = &mut self.calls.all[parent].waiting;
-                *waiting -= 1;
-                if *waiting == 0 {
-                    self.proceed(now, parent);
-                }
+        if let Some(parent) = call.parent {
+            let caller = self.instances[self.calls.all[parent].instance].service;
+            self.count(&call, caller);
+            let waiting = &mut self.calls.all[parent].waiting;
+            *waiting -= 1;
+            if *waiting == 0 {
+                self.proceed(now, parent);
             }
-            None => self.end(now, call.request),
+        } else {
+            if self.shows_clients {
+                self.count(&call, self.plan.client_caller(call.from));
+            }
+            self.end(now, call.request);
         }
         let server = &mut self.instances[call.instance];
         server.in_flight -= 1;
@@ -370,8 +370,7 @@ impl<'a> SimulatedApplication<'a> {
     }
 
     /// Counts the bytes of a call as the proxies do.
-    fn count(&mut self, call: &InFlightCall, parent: usize) {
-        let from = self.instances[self.calls.all[parent].instance].service;
+    fn count(&mut self, call: &InFlightCall, from: usize) {
         let kind = &self.plan.application.requests[self.requests.all[call.request].kind];
         let sent = &kind.calls[call.index];
         let flow = self.counters.traffic.entry((from, sent.to)).or_default();
@@ -381,7 +380,9 @@ impl<'a> SimulatedApplication<'a> {
     }
 
     fn end(&mut self, now: Moment, request: usize) {
-        let ClientRequest { kind, sent, .. } = self.requests.all[request];
+        let ClientRequest {
+            kind, sent, node, ..
+        } = self.requests.all[request];
         self.requests.free.push(request);
         let took = now.since(sent);
         let seen = &mut self.counters.seen;
@@ -397,102 +398,9 @@ impl<'a> SimulatedApplication<'a> {
             took: (took <= self.plan.timeout).then_some(took),
         };
         if self.plan.is_load_test(sent) {
-            self.load_test.end(self.clients[kind], finished);
+            self.load_test.end(node, finished);
         } else {
             self.stats.end(finished);
         }
-    }
-}
-
-impl RunningApplication for SimulatedApplication<'_> {
-    type Error = TrialError;
-
-    fn advance(&mut self, until: Moment) -> Result<Option<(Moment, InstanceEvent)>, TrialError> {
-        while let Some((now, simulation_event)) = self.queue.next_until(until) {
-            self.now = now;
-            if let Some(event) = self.step(now, simulation_event) {
-                return Ok(Some((now, event)));
-            }
-        }
-        self.now = until;
-        Ok(None)
-    }
-
-    fn instance(&mut self, service: usize, node: NodeIndex) -> ServiceInstanceId {
-        self.instances.push(SimulatedInstance {
-            service,
-            node,
-            cores: FifoServer::new(self.plan.service_cores(service)),
-            is_open: false,
-            in_flight: 0,
-        });
-        self.instances.len() - 1
-    }
-
-    fn execute(&mut self, command: InstanceCommand) -> Result<(), TrialError> {
-        let now = self.now;
-        match command {
-            InstanceCommand::Start(instance) => {
-                let at = now + self.plan.start_time;
-                if self.to_fail.remove(&self.instances[instance].service) {
-                    self.queue.at(at, SimulationEvent::Failed(instance));
-                } else {
-                    self.queue.at(at, SimulationEvent::Ready(instance));
-                }
-            }
-            InstanceCommand::Announce(instance) => {
-                self.instances[instance].is_open = true;
-                self.queue.at(now, SimulationEvent::Known(instance));
-            }
-            InstanceCommand::Withdraw(instance) => {
-                self.instances[instance].is_open = false;
-                if self.instances[instance].in_flight == 0 {
-                    self.queue.at(now, SimulationEvent::Idle(instance));
-                }
-            }
-            InstanceCommand::End(_) => {}
-        }
-        Ok(())
-    }
-
-    fn fail_next(&mut self, service: usize) {
-        self.to_fail.insert(service);
-    }
-
-    fn set_delays(&mut self, matrix: &DelayMatrix) -> Result<(), TrialError> {
-        self.network.change(matrix);
-        Ok(())
-    }
-
-    fn set_link(&mut self, link: &LinkChangeEvent) -> Result<(), TrialError> {
-        for (path, intent) in link.paths(self.topology) {
-            self.network.set_path(*path, &intent.all, self.streams);
-            self.rates.set(*path, &intent.all);
-            self.loss.set(*path, &intent.all);
-        }
-        Ok(())
-    }
-
-    fn counted(&mut self) -> Result<LoadCounters, TrialError> {
-        Ok(self.counters.clone())
-    }
-
-    /// Measures the delays between nodes. Built-in policies get half of each round-trip time, as
-    /// with TraDE's pings. External programs get one-way delays, as in a lab.
-    fn measure(&mut self) -> Result<Vec<Delay>, TrialError> {
-        let nodes = self.network.nodes();
-        let mut delays = vec![Delay::ZERO; nodes * nodes];
-        for from in 0..nodes {
-            for to in (0..nodes).filter(|to| *to != from) {
-                let trip = self.network.measure(from, to);
-                let measured = trip.map(|trip| self.one_way(from, to, trip));
-                delays[from * nodes + to] = measured.unwrap_or(self.plan.unreachable());
-            }
-        }
-        Ok(delays)
-    }
-
-    fn is_virtual(&self) -> bool {
-        true
     }
 }

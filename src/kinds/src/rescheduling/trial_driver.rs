@@ -267,7 +267,10 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
             PlacementDecider::Policy(placer) => &mut **placer,
             PlacementDecider::Program(placer) => {
                 placer.context = self.rescheduler.situation(now, reason);
-                placer.context.calls = self.services_and_nodes.split_calls(&placer.context.calls);
+                placer.context.calls = self
+                    .rescheduler
+                    .replica_traffic(&self.services_and_nodes, &self.placement, &delays)
+                    .split_calls(&placer.context.calls);
                 &mut **placer
             }
         };

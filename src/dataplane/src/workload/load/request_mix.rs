@@ -11,7 +11,7 @@ use hyper::header::{HOST, HeaderValue, InvalidHeaderValue};
 use hyper::{Method, Request, Uri};
 
 use crate::workload::{REQUEST_HEADER, SERVICE_HEADER};
-use longhaul_application::{GraphError, RequestKind, ServiceGraph};
+use longhaul_application::{Application, GraphError, RequestKind, ServiceGraph};
 use longhaul_core::sanitize::excerpt;
 use longhaul_sim::{RandomStreams, unit_interval};
 const MAX_WEIGHT: u32 = 1_000_000;
@@ -99,14 +99,15 @@ impl FromStr for RequestWeights {
 
 impl RequestMix {
     /// Reads the request kinds of an application. `file` is the name used in errors. Without
-    /// `weights`, all kinds are equally frequent.
+    /// `weights`, those of the application apply.
     pub fn read(
         file: &str,
         bytes: &[u8],
         weights: Option<&RequestWeights>,
         seed: u64,
     ) -> Result<Self, MixError> {
-        let graph = ServiceGraph::parse(file, bytes)?;
+        let application = Application::parse(file, bytes)?;
+        let graph = application.graph;
         if graph.requests.is_empty() {
             return Err(MixError::NoRequests(file.to_owned()));
         }
@@ -123,8 +124,9 @@ impl RequestMix {
         let kinds = graph
             .requests
             .iter()
-            .map(|kind| {
-                let weight = weights.map_or(Some(1), |RequestWeights(weights)| {
+            .zip(application.weights)
+            .map(|(kind, own)| {
+                let weight = weights.map_or(Some(own), |RequestWeights(weights)| {
                     weights.get(&kind.name).copied()
                 });
                 RequestMixEntry::new(&graph, kind, weight.unwrap_or_default())

@@ -13,7 +13,7 @@ use hyper::header::HeaderValue;
 use crate::serving::ConnectionLimits;
 use crate::workload::ServiceTime;
 use crate::workload::service::{self, ApplicationContext, ServiceOptions, ServiceTimeMode};
-use longhaul_application::ServiceGraph;
+use longhaul_application::{Application, CallTimes};
 use longhaul_core::program::{YEAR, finish, time, version};
 use longhaul_core::units::Span;
 use longhaul_core::{formats, limited_reader};
@@ -87,10 +87,13 @@ pub fn command() -> ExitCode {
 
 pub fn run(args: ServiceArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let mut application = None;
+    let mut times = CallTimes::new();
     if let (Some(file), Some(proxy)) = (&args.application, args.proxy) {
         let name = file.display().to_string();
         let text = limited_reader::read(file).with_context(|| format!("cannot read {name}"))?;
-        let graph = Arc::new(ServiceGraph::parse(&name, &text)?);
+        let parsed = Application::parse(&name, &text)?;
+        let graph = Arc::new(parsed.graph);
+        times = parsed.times;
         anyhow::ensure!(
             !graph.requests.is_empty(),
             "{name} has no `requests`, so the calls between services are unknown; add them"
@@ -114,7 +117,7 @@ pub fn run(args: ServiceArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         bounds: ConnectionLimits::default(),
         application,
     };
-    service::serve(&options, &mut |address| {
+    service::server::serve_with_times(&options, times, &mut |address| {
         let ready = formats::line(
             formats::SERVICE,
             serde_json::json!({ "listening": address }),

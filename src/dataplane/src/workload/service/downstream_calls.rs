@@ -31,8 +31,8 @@ pub struct ApplicationContext {
 /// Identifies a call by its request kind and its index in that kind's call tree.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct CallId {
-    kind: usize,
-    index: usize,
+    pub(super) kind: usize,
+    pub(super) index: usize,
 }
 
 /// A downstream call that failed or returned an error status.

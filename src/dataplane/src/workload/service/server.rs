@@ -12,6 +12,7 @@ use hyper::body::{Body, Incoming};
 use hyper::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use hyper::{Method, Request, Response, StatusCode};
 use parking_lot::Mutex;
+use rand_chacha::ChaCha8Rng;
 
 use super::CoreQueue;
 use super::cpu_overhead::CpuOverheadEstimator;
@@ -22,6 +23,7 @@ use crate::serving::{self, Clock, ConnectionLimits, HttpListener, PreciseTimers,
 use crate::workload::{
     CALLER_HEADER, INSTANCE_HEADER, PROCESSING_HEADER, ServiceTime, WORK_HEADER,
 };
+use longhaul_application::CallTimes;
 use longhaul_core::remedy;
 use longhaul_core::units::{Moment, Span};
 use longhaul_sim::RandomStreams;
@@ -81,16 +83,27 @@ struct SyntheticService {
     name: HeaderValue,
     body: Bytes,
     calls: Option<DownstreamCaller>,
+    call_times: CallTimes,
+    call_time_rng: Mutex<ChaCha8Rng>,
 }
 
 /// Serves until SIGTERM or SIGINT, then drains requests in flight.
 pub fn serve(options: &ServiceOptions, ready: ReadyCallback<'_>) -> Result<(), ServiceError> {
+    serve_with_times(options, CallTimes::new(), ready)
+}
+
+/// Like [`serve`], for an application whose calls have times of their own.
+pub(super) fn serve_with_times(
+    options: &ServiceOptions,
+    call_times: CallTimes,
+    ready: ReadyCallback<'_>,
+) -> Result<(), ServiceError> {
     let clock = Clock::start();
     serving::runtime()?.block_on(async {
         let signalled = serving::signalled()?;
         let listener = serving::bind(options.listen)
             .map_err(|error| ServiceError::Listen(options.listen, remedy::listening(error)))?;
-        let service = Arc::new(SyntheticService::new(options, clock)?);
+        let service = Arc::new(SyntheticService::new(options, call_times, clock)?);
         let driver = Arc::clone(&service);
         let (shutdown, shutdown_receiver) = ShutdownSender::new();
         tokio::spawn(async move { driver.timers.run().await });
@@ -111,8 +124,11 @@ pub fn serve(options: &ServiceOptions, ready: ReadyCallback<'_>) -> Result<(), S
 }
 
 impl SyntheticService {
-    fn new(options: &ServiceOptions, clock: Clock) -> io::Result<Self> {
-        let stream = RandomStreams::new(options.seed).stream("service", 0);
+    fn new(options: &ServiceOptions, call_times: CallTimes, clock: Clock) -> io::Result<Self> {
+        let streams = RandomStreams::new(options.seed);
+        let stream = streams.stream("service", 0);
+        // The services of an application may share a seed.
+        let own_streams = streams.below(&String::from_utf8_lossy(options.name.as_bytes()), 0);
         let cpu_pool = (options.work == ServiceTimeMode::Cpu)
             .then(|| CpuWorkerPool::start(options.cores))
             .transpose()?;
@@ -132,6 +148,8 @@ impl SyntheticService {
             name: options.name.clone(),
             body: vec![b'.'; options.body].into(),
             calls: options.application.clone().map(DownstreamCaller::new),
+            call_times,
+            call_time_rng: Mutex::new(own_streams.stream("call time", 0)),
         })
     }
 
@@ -224,6 +242,7 @@ impl SyntheticService {
             let spent = tokio::spawn(async move {
                 service.spend(done, work).await;
                 let (calls, call_id) = service.calls.as_ref().zip(call_id)?;
+                service.wait_call_time(done, call_id).await;
                 calls.call_downstream(call_id).await.err()
             });
             failed = spent.await.ok().flatten();
@@ -259,6 +278,20 @@ impl SyntheticService {
             None => self.timers.wait_until(done).await,
         }
         self.leave();
+    }
+
+    /// Waits for the call's own time, which starts when the work is `done` and occupies no core.
+    async fn wait_call_time(&self, done: Moment, call: CallId) {
+        let Some(time) = self.call_times.get(&(call.kind, call.index)) else {
+            return;
+        };
+        let wait = ServiceTime::from(*time).draw(&mut self.call_time_rng.lock());
+        let start = if self.cpu_pool.is_some() {
+            self.clock.now()
+        } else {
+            done
+        };
+        self.timers.wait_until(start + wait).await;
     }
 
     fn leave(&self) {

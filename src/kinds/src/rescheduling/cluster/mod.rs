@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use longhaul_application::{GraphService, RequestKind, ServiceCall, ServiceGraph};
+use longhaul_application::{Application, GraphService, RequestKind, ServiceCall, ServiceGraph};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Rtt, Span};
 use longhaul_core::yaml::{FromStrValue, Located, OrderedMap};
@@ -243,6 +243,7 @@ impl ClusterScenario {
         delays_only(input)?;
         let (duration, warm_up) = times(&document.duration, document.warm_up.as_ref())?;
         let (graph, paths) = application.requests()?;
+        let application_model = Application::from(graph);
         let trigger = watch(&document.trigger, document.traffic.as_ref())?;
         if !(Span::from_secs(5)..=Span::from_secs(3_600)).contains(&trigger.window) {
             return Err(invalid(
@@ -290,7 +291,8 @@ impl ClusterScenario {
             load_test: LoadTest::default(),
             draws_order: initial == InitialPlacement::Spread && input.draws_order(),
             has_revised_moves: true,
-            counts_timeouts: false,
+            has_revised_placers: false,
+            call_times: application_model.times.clone(),
             duration,
             warm_up,
             file: names.join(", "),
@@ -298,8 +300,8 @@ impl ClusterScenario {
             capacities: NodeCapacities::default(),
             pinned: Vec::new(),
             initial,
-            load: load(&document.load, duration, &graph, input)?,
-            application: graph,
+            load: load(&document.load, duration, &application_model, input)?,
+            application: application_model.graph,
             time: ServiceTime::Fixed(Span::ZERO),
             cores: 1,
             timeout: document.timeout.map_or(Span::from_secs(3), |text| text.0),

@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use self::instance_processes::StartingInstance;
 use self::process_config::{
-    APPLICATION, instance_name, instances, load_generator, loads, proxy, service,
+    APPLICATION, application_file, instance_name, instances, load_generator, loads, proxy, service,
 };
 use self::trial_outcome::{outcome, requests};
 use super::initial_placement::{begin, overload_caveat};
@@ -168,8 +168,9 @@ impl LabApplication<'_> {
         self.write_instances()?;
         let scale = self.lab.scale;
         let timeout = scale.on_testbed(self.plan.timeout);
+        let application = application_file(self.plan, scale);
         for node in 0..self.lab.nodes().len() {
-            self.lab.files.write(node, APPLICATION, &self.plan.text)?;
+            self.lab.files.write(node, APPLICATION, &application)?;
             self.programs
                 .add_proxy(&self.lab, &proxy(self.plan, timeout, node))?;
         }

@@ -41,17 +41,19 @@ pub(super) fn counted(
 ) -> serde_json::Result<LoadCounters> {
     let services = &plan.application.services;
     let mut counters = LoadCounters::default();
-    for answer in answers {
+    let shows_clients = plan.shows_clients();
+    for (node, answer) in answers.iter().enumerate() {
         for row in longhaul_core::json::from_ref::<Vec<ProxyTrafficRow>>(answer)? {
-            if row.caller.is_empty() {
+            let from = if row.caller.is_empty() {
                 let seen = &mut counters.seen;
                 seen.good += row.good;
                 seen.failed += row.failed;
                 seen.time = seen.time + scale.in_plan(Span::from_nanos(row.time_ns));
-            } else if let (Some(from), Some(to)) = (
-                service_index(services, &row.caller),
-                service_index(services, &row.service),
-            ) {
+                shows_clients.then(|| plan.client_caller(node))
+            } else {
+                service_index(services, &row.caller)
+            };
+            if let (Some(from), Some(to)) = (from, service_index(services, &row.service)) {
                 let flow = counters.traffic.entry((from, to)).or_default();
                 flow.calls += row.good + row.failed;
                 flow.request += row.request_bytes;
@@ -205,8 +207,12 @@ fn call_table(
             }
         }
     }
-    let pairs: BTreeSet<_> = expected.keys().chain(counters.traffic.keys()).collect();
     let services = &plan.application.services;
+    let between_services = counters
+        .traffic
+        .keys()
+        .filter(|(from, _)| *from < services.len());
+    let pairs: BTreeSet<_> = expected.keys().chain(between_services).collect();
     ResultTable::from_rows(pairs.into_iter().map(|pair| {
         let flow = counters.traffic.get(pair).copied().unwrap_or_default();
         CallRow {

@@ -1,0 +1,84 @@
+//! [`Application`]: a service graph with the times of its calls and the mix of its requests.
+
+use std::collections::BTreeMap;
+
+use longhaul_core::units::Span;
+
+use super::service_graph::ServiceGraph;
+
+/// Everything that an application file describes.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq)]
+pub struct Application {
+    pub graph: ServiceGraph,
+    pub times: CallTimes,
+    /// Relative frequency of each kind of request.
+    pub weights: Vec<u32>,
+    /// Indices of the services that stay where they start.
+    pub pinned: Vec<usize>,
+}
+
+/// The times of the calls that have one, by the indices of the request kind and of the call.
+#[doc(hidden)]
+pub type CallTimes = BTreeMap<(usize, usize), CallTime>;
+
+/// The log-normal time that a call takes beyond its own calls.
+///
+/// A measured time already includes queueing, so it occupies no core.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct CallTime {
+    pub mean: Span,
+    /// The standard deviation divided by the mean.
+    pub cv: f64,
+}
+
+impl CallTime {
+    pub(crate) const MAX_MEAN: Span = Span::from_secs(3_600);
+    pub(crate) const MAX_CV: f64 = 10.0;
+}
+
+impl From<ServiceGraph> for Application {
+    fn from(graph: ServiceGraph) -> Self {
+        Self {
+            times: CallTimes::new(),
+            weights: vec![1; graph.requests.len()],
+            pinned: Vec::new(),
+            graph,
+        }
+    }
+}
+
+impl Application {
+    /// Returns the share of each kind of request.
+    pub fn mix(&self) -> Vec<f64> {
+        let sum: f64 = self.weights.iter().copied().map(f64::from).sum();
+        let weights = self.weights.iter();
+        weights.map(|weight| f64::from(*weight) / sum).collect()
+    }
+
+    pub fn pinned_names(&self) -> Vec<&str> {
+        let pinned = self.pinned.iter();
+        pinned
+            .map(|service| self.graph.services[*service].name.as_str())
+            .collect()
+    }
+
+    /// Returns the mean number of calls between services that a request causes.
+    pub fn calls_per_request(&self) -> f64 {
+        let kinds = self.graph.requests.iter().zip(self.mix());
+        kinds
+            .map(|(kind, share)| (kind.calls.len() - 1) as f64 * share)
+            .sum()
+    }
+
+    /// Returns the mean length of the longest sequence of such calls.
+    pub fn calls_in_a_row(&self) -> f64 {
+        let unit = Span::from_secs(1);
+        let delay = |caller: Option<usize>, _| caller.map_or(Span::ZERO, |_| unit);
+        let kinds = self.graph.requests.iter().zip(self.mix());
+        kinds
+            .map(|(kind, share)| kind.idle_time(delay, |_| Span::ZERO).as_secs_f64() * share)
+            .sum()
+    }
+}

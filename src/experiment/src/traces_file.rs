@@ -1,0 +1,71 @@
+//! Reads files of distributed traces, plain or gzipped.
+//!
+//! A plan sees such a file as the application that it yields. Its run therefore stores that
+//! application, and none of the attributes in the traces.
+
+use std::io::{self, BufRead, BufReader, Read};
+use std::path::Path;
+
+use flate2::bufread::MultiGzDecoder;
+
+use crate::plan::traced_application;
+use longhaul_application::traces::{self, HEAD_BYTES, ImportedTraces, TraceError};
+use longhaul_core::limited_reader::{LimitedReader, MAX_FILE_BYTES};
+use longhaul_formats::{ReadError, read_bytes};
+
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
+
+fn open(path: &Path) -> io::Result<Box<dyn Read>> {
+    let mut file = BufReader::with_capacity(HEAD_BYTES, LimitedReader::open(path)?);
+    Ok(if file.fill_buf()?.starts_with(&GZIP_MAGIC) {
+        Box::new(MultiGzDecoder::new(file))
+    } else {
+        Box::new(file)
+    })
+}
+
+/// Returns `true` if `path` is a regular file with traces.
+pub fn has_traces(path: &Path) -> bool {
+    let mut head = Vec::new();
+    // A pipe can be read only once.
+    if path.is_file()
+        && let Ok(file) = open(path)
+    {
+        // Damage is reported when the whole file is read.
+        let _ = file.take(HEAD_BYTES as u64).read_to_end(&mut head);
+    }
+    traces::recognises(&head)
+}
+
+/// Derives an application from the traces in a file.
+pub fn import(path: &Path) -> Result<ImportedTraces, TraceError> {
+    if path
+        .metadata()
+        .is_ok_and(|file| file.len() >= MAX_FILE_BYTES)
+    {
+        return Err(too_large());
+    }
+
+    let mut content = open(path).map_err(TraceError::Read)?.take(MAX_FILE_BYTES);
+    let imported = traces::import(BufReader::new(&mut content));
+    if content.limit() == 0 {
+        return Err(too_large());
+    }
+    imported
+}
+
+/// Reads a file that a plan names. Traces are converted while they are read.
+pub fn read_plan_input(path: &Path) -> Result<Vec<u8>, ReadError> {
+    if has_traces(path) {
+        traced_application::file(path, import(path))
+    } else {
+        read_bytes(path)
+    }
+}
+
+fn too_large() -> TraceError {
+    TraceError::Read(io::Error::other(format!(
+        "traces are limited to {} GiB, also when unpacked; export a shorter period",
+        MAX_FILE_BYTES >> 30
+    )))
+}

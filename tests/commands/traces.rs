@@ -1,0 +1,158 @@
+//! Tests of traces as the input of `import`, of plans and of `place`.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::program::expect_exit;
+
+/// 150 requests to a real application, as OpenTelemetry's SDK exported them.
+const TRACES: &[u8] = include_bytes!("../../experiments/traced-shop/traces.jsonl.gz");
+
+/// The value of an attribute in these traces.
+const QUERY: &str = "LRANGE cart 0 -1";
+
+const PLAN: &str = "\
+apiVersion: longhaul/v1
+name: shop
+testbed: simulation
+topologies: [{matrix: zero.csv}]
+strategies: [{policy: stay}]
+rescheduling:
+  application: traces.jsonl.gz
+  nodes: {cpu: 4000, memory: 8192}
+  duration: 60s
+  load: {rate: 100/s}
+  trigger: {every: 5s, window: 5s, target: 1s, coolDown: 5s}
+";
+
+/// Returns a folder with the traces, both gzipped and plain, and their text.
+fn folder() -> (tempfile::TempDir, String) {
+    let folder = tempfile::tempdir().unwrap();
+    let packed = folder.path().join("traces.jsonl.gz");
+    fs::write(&packed, TRACES).unwrap();
+    fs::write(folder.path().join("zero.csv"), ",a,b\na,0,0\nb,0,0\n").unwrap();
+    fs::write(folder.path().join("plan.yaml"), PLAN).unwrap();
+
+    let text = Command::new("zcat").arg(&packed).output().unwrap().stdout;
+    fs::write(folder.path().join("traces.jsonl"), &text).unwrap();
+    (folder, String::from_utf8(text).unwrap())
+}
+
+/// Returns the sorted durations of the root spans, in milliseconds.
+fn response_times(text: &str) -> Vec<f64> {
+    let mut times = Vec::new();
+    for line in text.lines() {
+        let batch: Value = serde_json::from_str(line).unwrap();
+        let spans = batch["resourceSpans"][0]["scopeSpans"][0]["spans"].as_array();
+        for span in spans.unwrap() {
+            let [start, end] = ["startTimeUnixNano", "endTimeUnixNano"]
+                .map(|key| span[key].as_str().unwrap().parse::<u64>().unwrap());
+            if span["parentSpanId"].as_str().is_none_or(str::is_empty) {
+                times.push(f64::from(u32::try_from(end - start).unwrap()) / 1e6);
+            }
+        }
+    }
+    times.sort_by(f64::total_cmp);
+    times
+}
+
+fn metric(run: &Path, name: &str) -> f64 {
+    let trial = fs::read(run.join("trials/p0-t0-r0-s0/trial.json")).unwrap();
+    let trial: Value = serde_json::from_slice(&trial).unwrap();
+    trial["metrics"][name].as_f64().unwrap()
+}
+
+#[test]
+fn plan_reproduces_the_traces_and_stores_none_of_their_attributes() {
+    let (folder, text) = folder();
+    let folder = folder.path();
+    let times = response_times(&text);
+    assert_eq!(times.len(), 150);
+    let mean = times.iter().sum::<f64>() / 150.0;
+
+    expect_exit(folder, "run plan.yaml --output run", 0);
+    for (name, real, tolerance) in [("meanTime", mean, 0.05), ("p95", times[142], 0.15)] {
+        let simulated = metric(&folder.join("run"), name);
+        assert!(
+            (simulated / real - 1.0).abs() < tolerance,
+            "{name}: {simulated} for {real}"
+        );
+    }
+    let summary = expect_exit(folder, "import traces.jsonl --output shop.yaml", 0);
+    let expected = format!("traces: mean {mean:.1} ms, p95 {:.1} ms", times[142]);
+    assert!(summary.contains(&expected), "{summary}");
+
+    let stored = fs::read_to_string(folder.join("run/inputs/traces.jsonl.gz")).unwrap();
+    assert_eq!(
+        stored,
+        fs::read_to_string(folder.join("shop.yaml")).unwrap()
+    );
+    assert!(text.contains(QUERY) && !stored.contains(QUERY));
+
+    expect_exit(folder, "run plan.yaml --output run --resume", 0);
+    expect_exit(folder, "run run/plan.yaml --output again", 0);
+    expect_exit(folder, "import traces.jsonl --output shop.yaml", 2);
+}
+
+#[test]
+fn omissions_and_damage_are_reported() {
+    let (folder, text) = folder();
+    let folder = folder.path();
+    let first_batch = text
+        .lines()
+        .find(|line| line.contains("GET /browse"))
+        .unwrap();
+    fs::write(
+        folder.join("traces.jsonl.gz"),
+        text.replace(first_batch, ""),
+    )
+    .unwrap();
+    for command in [
+        "import traces.jsonl.gz --output a.yaml",
+        "run plan.yaml --output run",
+    ] {
+        let printed = expect_exit(folder, command, 0);
+        assert!(
+            printed.contains("traces with a missing parent span"),
+            "{printed}"
+        );
+    }
+
+    fs::write(folder.join("traces.jsonl.gz"), &TRACES[..TRACES.len() / 2]).unwrap();
+    for command in [
+        "import traces.jsonl.gz --output b.yaml",
+        "plan check plan.yaml",
+    ] {
+        let printed = expect_exit(folder, command, 2);
+        assert!(printed.contains("traces.jsonl.gz: "), "{printed}");
+    }
+    assert!(!folder.join("b.yaml").exists());
+}
+
+#[test]
+fn place_reads_traces_and_keeps_their_stores() {
+    let (folder, _) = folder();
+    let folder = folder.path();
+    let node = "{capacity: {cpu: 4, memory: 8Gi}}";
+    for (name, text) in [
+        ("far.csv", ",a,b\na,0,9\nb,9,0\n".to_owned()),
+        ("nodes.yaml", format!("apiVersion: longhaul/v1\nnodes: {{a: {node}, b: {node}}}\n")),
+        (
+            "current.yaml",
+            "apiVersion: longhaul/v1\nplacement: {web: a, catalogue: a, recommend: a, cart: a, pay: a, redis: b}\n".to_owned(),
+        ),
+    ] {
+        fs::write(folder.join(name), text).unwrap();
+    }
+
+    expect_exit(folder, "import traces.jsonl.gz --output shop.yaml", 0);
+    for application in ["traces.jsonl.gz", "shop.yaml"] {
+        let options = "-m far.csv -N nodes.yaml -c current.yaml -o placed.yaml";
+        expect_exit(folder, &format!("place -t {application} {options}"), 0);
+        let placed = fs::read_to_string(folder.join("placed.yaml")).unwrap();
+        assert_eq!(placed.matches(r#": "b""#).count(), 6, "{placed}");
+    }
+}
