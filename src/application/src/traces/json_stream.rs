@@ -26,7 +26,9 @@ const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 const MAX_MESSAGE_CHARS: usize = 200;
 
 /// Reads all spans. Fails as soon as there are more than `limit`.
-pub(super) fn read(mut input: impl BufRead, limit: usize) -> Result<SpanTable, TraceError> {
+///
+/// This is not generic, so that it is not compiled into crates that are optimised for size.
+pub(super) fn read(input: &mut dyn BufRead, limit: usize) -> Result<SpanTable, TraceError> {
     let head = input.fill_buf().map_err(TraceError::Read)?;
     if head.starts_with(BYTE_ORDER_MARK) {
         input.consume(BYTE_ORDER_MARK.len());

@@ -83,8 +83,8 @@ pub fn recognises(head: &[u8]) -> bool {
 }
 
 /// Reads traces, and derives their application.
-pub fn import(input: impl BufRead) -> Result<ImportedTraces, TraceError> {
-    derive(json_stream::read(input, MAX_SPANS)?)
+pub fn import(mut input: impl BufRead) -> Result<ImportedTraces, TraceError> {
+    derive(json_stream::read(&mut input, MAX_SPANS)?)
 }
 
 fn derive(mut table: SpanTable) -> Result<ImportedTraces, TraceError> {

@@ -438,9 +438,9 @@ fn errors_name_their_cause() {
 fn reading_stops_at_the_limit() {
     let traces = [SHOP.to_vec(), SHOP.to_vec()];
     for text in [jaeger(&traces), zipkin(&traces), otlp(&traces)] {
-        assert!(json_stream::read(text.as_bytes(), 20).is_ok());
+        assert!(json_stream::read(&mut text.as_bytes(), 20).is_ok());
         let followed_by_garbage = text + "?";
-        let result = json_stream::read(followed_by_garbage.as_bytes(), 19);
+        let result = json_stream::read(&mut followed_by_garbage.as_bytes(), 19);
         assert!(matches!(result, Err(TraceError::TooManySpans)));
     }
 }
