@@ -3,7 +3,7 @@ name: traced-shop
 question: Do traces that were recorded without delays predict the response times across regions?
 testbed: lab
 seed: 1
-repetitions: 5
+repetitions: 10
 topologies: [{name: AWS, matrix: "aws:eu-central-1,eu-west-3,us-east-1"}]
 
 strategies:
