@@ -33,7 +33,8 @@ CUSTOM_POLICIES = ["mine", "nearest"]
 # Maps whose keys are the user's own names.
 NAMED = """
     regions delays delays.* links nodes crossCheck *.env *.where *.mix *.pinned *.instances.on
-    *.application.requests *.application.parts rescheduling.services topologies.profile
+    *.application.requests *.application.parts rescheduling.services rescheduling.clients
+    topologies.profile
     topologies.set* sweep.over* claims.at* claims.relativeTo* figures.at
 """.split()
 

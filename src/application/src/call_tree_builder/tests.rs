@@ -1,3 +1,4 @@
+//! Tests of the expansion of steps into calls.
 #![allow(clippy::unwrap_used)]
 use crate::ServiceGraph;
 

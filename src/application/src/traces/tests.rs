@@ -1,3 +1,4 @@
+//! Tests that write spans in each format, and compare the application with a known one.
 #![allow(clippy::unwrap_used)]
 
 use proptest::prelude::*;
