@@ -41,7 +41,7 @@ fn verbose_shows_ssh_the_interface_and_the_lines_of_agents() {
         let set = "set --hosts web1,db1 web1 db1 --delay 50ms";
         assert!(!run(&fixture, set, 0).contains("netlink"));
         // The keepers were started without the option.
-        let printed = run(&fixture, "-v clear --hosts web1,db1", 0);
+        let printed = run(&fixture, "-vv clear --hosts web1,db1", 0);
         for expected in [
             "(exit status: 0): ssh -F ssh_config -T -- web1 ",
             "[db1] using interface eth0",

@@ -259,7 +259,16 @@ fn fault(example: &str, output: &Output) -> Option<String> {
 }
 
 /// What a user has before running an example with this substring, as a command that provides it.
-const PREREQUISITES: [(&str, &str); 5] = [
+const PREREQUISITES: [(&str, &str); 6] = [
+    (
+        "longhaul import ",
+        concat!(
+            "cp '",
+            env!("CARGO_MANIFEST_DIR"),
+            "/experiments/traced-shop/traces.jsonl.gz' collector.jsonl.gz && ",
+            "zcat collector.jsonl.gz > traces.json && rm -f shop.yaml"
+        ),
+    ),
     (" ping.log", "ping -D -c 3 -i 0.2 127.0.0.1 > ping.log"),
     (
         " history.jsonl",
