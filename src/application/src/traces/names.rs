@@ -52,8 +52,8 @@ pub(super) fn service(text: &str) -> Option<String> {
 
 /// Returns the leading words of an operation's name, joined with `-`.
 ///
-/// Some tracers name spans after a URL or a statement. Its query, literals, credentials and addresses
-/// are dropped, as are words that look like identifiers, because they may be secret.
+/// Some tracers name spans after a URL or a statement. Its query, literals, credentials and
+/// addresses are dropped, as are words that look like identifiers, because they may be secret.
 pub(super) fn operation(text: &str) -> Option<String> {
     let start = text.split(['?', '#', '=', '\'', '"', ';']).next()?;
     let words: Vec<&str> = start

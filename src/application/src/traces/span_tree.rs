@@ -30,7 +30,7 @@ impl SpanTree {
             if index > 0 && spans[index - 1].id == span.id {
                 children[index - 1].push(index);
             } else if let Some(parent) = span.parent {
-                // Of two halves, the server's is the parent.
+                // A shared ID refers to the server's span.
                 let last = spans
                     .partition_point(|span| span.id <= parent)
                     .checked_sub(1);
