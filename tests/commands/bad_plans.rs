@@ -199,7 +199,7 @@ fn rejects_bad_strategies() {
         ("round-robin", "proximity, parameters: {alpha: 1.5}",
          "plan.yaml:7:66: invalid value `1.5` for alpha; expected a number from 0 to 1"),
     ]);
-    let domains = include_str!("../../src/kinds/src/domains/template.yaml");
+    let domains = include_str!("../../src/experiments/experiment-kinds/src/domains/template.yaml");
     assert_refused(check, domains, &[
         ("name: DREAMS, policy: dreams", "name: DREAMS, program: [./mine]",
          "plan.yaml:13:29: strategies of domains cannot be programs; name a policy"),

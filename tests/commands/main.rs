@@ -48,6 +48,6 @@ mod trace_selection;
 mod traces;
 mod verdicts;
 mod watchdog;
-#[path = "../../src/formats/src/workbook/xlsx/tests/builder.rs"]
+#[path = "../../src/model/formats/src/workbook/xlsx/tests/builder.rs"]
 mod workbooks;
 mod yaml_limits;

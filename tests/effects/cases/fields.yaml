@@ -219,7 +219,7 @@ subjects:
   - name: plan, topology
     syntax: yaml
     exempt: {name: changes only the report, cities noise: needs a list of cities; see tests}
-    elsewhere: {perPacket rate queue tcp: needs a lab; see tests, profile: needs a lab; see src/kinds/src/tests}
+    elsewhere: {perPacket rate queue tcp: needs a lab; see tests, profile: needs a lab; see src/experiments/experiment-kinds/src/tests}
     samples:
       - "!uniform matrix=abc.csv"
       - "!uniform random={nodes: 3, base: 5ms, addition: 20ms}"
@@ -251,7 +251,7 @@ subjects:
       lossless: {file: *topology, settings: *pair, run: *trial, only: burstLength, samples: [burstLength=4]}
   - name: plan, timeline entry
     syntax: yaml
-    exempt: {label: changes only the report; see src/kinds/src/tests}
+    exempt: {label: changes only the report; see src/experiments/experiment-kinds/src/tests}
     samples: [every=700ms, from=200ms, until=600ms, for=200ms, "!every at=1s", "do={link: {delay: +9ms}}"]
     forms:
       plain: {file: 'timeline=[{@}]', settings: "every=500ms do={link: {delay: +5ms}}", run: *trial}
@@ -282,7 +282,7 @@ subjects:
         run: simulate domains
   - name: plan, chains
     syntax: yaml
-    elsewhere: {within: bounds a solver whose time is measured, detection: needs a failure; see src/kinds/src/chains}
+    elsewhere: {within: bounds a solver whose time is measured, detection: needs a failure; see src/experiments/experiment-kinds/src/chains}
     samples:
       - services=3
       - replicas=3
@@ -308,7 +308,7 @@ subjects:
         run: simulate chains
   - name: plan, placement
     syntax: yaml
-    exempt: {time: bounds a search whose time is measured; see src/kinds/src/placement}
+    exempt: {time: bounds a search whose time is measured; see src/experiments/experiment-kinds/src/placement}
     samples:
       - "services={alike: {count: 2, cpu: 100, memory: 1}}"
       - "nodes={cpu: 2000, memory: 1024}"

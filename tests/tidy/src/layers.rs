@@ -3,7 +3,7 @@
 use crate::rules::{Finding, finding};
 use crate::source::Source;
 
-const EXPERIMENT: &str = "src/experiment/src/";
+const EXPERIMENT: &str = "src/experiments/experiment/src/";
 
 /// The top-level modules of the crate. Each may use only those before it.
 const LAYERS: &[&str] = &[

@@ -111,9 +111,9 @@ fn pure_modules_have_no_side_effects() {
         "3: a pure module uses rand::rng",
     ];
     for path in [
-        "src/shaping/src/row.rs",
-        "src/measure/src/compare.rs",
-        "src/core/src/units.rs",
+        "src/model/shaping/src/row.rs",
+        "src/node/measure/src/compare.rs",
+        "src/model/core/src/units.rs",
     ] {
         let expected: Vec<String> = used
             .iter()
@@ -127,7 +127,12 @@ fn pure_modules_have_no_side_effects() {
             &expected.iter().map(String::as_str).collect::<Vec<_>>(),
         );
     }
-    assert_findings(rules::purity, "src/measure/src/icmp_prober.rs", text, &[]);
+    assert_findings(
+        rules::purity,
+        "src/node/measure/src/icmp_prober.rs",
+        text,
+        &[],
+    );
     assert_findings(
         rules::purity,
         "src/a.rs",
@@ -136,7 +141,7 @@ fn pure_modules_have_no_side_effects() {
     );
     assert_findings(
         rules::purity,
-        "src/formats/src/read.rs",
+        "src/model/formats/src/read.rs",
         "use std::fs::File;",
         &[],
     );
@@ -159,9 +164,9 @@ fn rejects_unfinished_work_markers_and_ignored_tests() {
 fn rejects_vague_file_names() {
     assert_findings(
         rules::names,
-        "src/tc/utils.rs",
+        "src/node/tc/utils.rs",
         "",
-        &["src/tc/utils.rs:1: `utils` does not describe the contents"],
+        &["src/node/tc/utils.rs:1: `utils` does not describe the contents"],
     );
     assert_findings(
         rules::names,
@@ -175,8 +180,11 @@ fn rejects_vague_file_names() {
 fn only_the_facade_imports_compat() {
     let rule = released::compat_imports;
     for (path, item) in [
-        ("src/testbed/src/a.rs", "longhaul_network::compat::Row"),
-        ("src/network/src/lib.rs", "compat::Row"),
+        (
+            "src/testbeds/testbed/src/a.rs",
+            "longhaul_network::compat::Row",
+        ),
+        ("src/model/network/src/lib.rs", "compat::Row"),
         ("src/cli/a.rs", "crate::shaping::Row"),
     ] {
         let text = format!("use {item};");
@@ -215,7 +223,7 @@ fn facade_exports_items_by_name() {
 #[test]
 fn experiment_imports_only_earlier_layers() {
     let rule = layers::experiment_layers;
-    let path = "src/experiment/src/run/a.rs";
+    let path = "src/experiments/experiment/src/run/a.rs";
     assert_findings(rule, path, "use crate::plan::A; use super::b::B;", &[]);
     let expected = format!("{path}:1: `report` is not a layer before `run`; move the item");
     for text in [
@@ -224,9 +232,14 @@ fn experiment_imports_only_earlier_layers() {
         "fn f() { crate::report::make(); }",
     ] {
         assert_findings(rule, path, text, &[&expected]);
-        assert_findings(rule, "src/kinds/src/run/a.rs", text, &[]);
+        assert_findings(
+            rule,
+            "src/experiments/experiment-kinds/src/run/a.rs",
+            text,
+            &[],
+        );
     }
-    let path = "src/experiment/src/tea.rs";
+    let path = "src/experiments/experiment/src/tea.rs";
     let expected = format!("{path}:1: add `tea` to the list in tests/tidy/src/layers.rs");
     assert_findings(rule, path, "", &[&expected]);
 }
@@ -248,7 +261,7 @@ fn only_one_module_starts_processes() {
             &text,
             &["src/a.rs:1: use `longhaul_core::child`"],
         );
-        assert_findings(rule, "src/core/src/child/a.rs", &text, &[]);
+        assert_findings(rule, "src/model/core/src/child/a.rs", &text, &[]);
     }
     assert_findings(
         rule,
@@ -262,5 +275,5 @@ fn only_one_module_starts_processes() {
 fn commands_print_notes_through_the_console() {
     let text = "fn f() { eprintln!(); }";
     assert_eq!(rules::messages(&Source::new("src/cli/a.rs", text)).len(), 1);
-    assert_findings(rules::messages, "src/agent/a.rs", text, &[]);
+    assert_findings(rules::messages, "src/node/agent/a.rs", text, &[]);
 }

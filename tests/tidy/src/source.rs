@@ -86,7 +86,7 @@ impl Source {
     }
 
     /// Returns the file's module path, such as `["crate", "kernel"]` for
-    /// `src/tc/src/kernel/mod.rs`.
+    /// `src/node/tc/src/kernel/mod.rs`.
     fn module(&self) -> Vec<String> {
         let inside = match self.path.split_once("/src/") {
             Some((_, inside)) => inside,

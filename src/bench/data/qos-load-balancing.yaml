@@ -1,1 +1,0 @@
-../../../experiments/qos-load-balancing/plan.yaml

@@ -1,1 +1,0 @@
-../../../experiments/qos-thousand-proxies/plan.yaml

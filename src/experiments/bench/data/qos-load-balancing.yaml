@@ -1,0 +1,1 @@
+../../../../experiments/qos-load-balancing/plan.yaml

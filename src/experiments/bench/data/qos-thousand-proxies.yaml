@@ -1,0 +1,1 @@
+../../../../experiments/qos-thousand-proxies/plan.yaml
