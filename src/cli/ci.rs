@@ -17,19 +17,19 @@ use super::measure;
 use super::measurement_output::MeasurementOutput;
 use super::replay::timeline_args::TimelineArgs;
 use super::shared_args::{LinkSharingArgs, MatrixInputArgs, ProbeArgs, ToleranceArg};
+use longhaul_compose::{ComposeCli, ComposeFiles, JobSocket};
 use longhaul_console::output;
 use longhaul_console::tool_output::ToolOutput;
-use longhaul_containers::{ComposeCli, ComposeFiles, JobSocket};
 use longhaul_core::child::unblocked;
 use longhaul_core::message::Message;
 use longhaul_core::remedy;
 use longhaul_core::storage::output_directory;
+use longhaul_experiment_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_jobs::ci::{
     ComposeOptions, ComposeUnderTest, Job, JobConfig, JobFrontend, JobResults, LAB_LOGS,
     LabUnderTest, assign_regions, check_program, lost_environment, remove_earlier,
 };
 use longhaul_jobs::supervision::{SignalQueue, process_tree};
-use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_matrix::DelayMatrix;
 use longhaul_netns::temporary_name;
 use longhaul_network::intended::{IntendedNetwork, LookupNode};

@@ -69,7 +69,7 @@ impl Commands {
         balance::add(self.balancers)?;
         placement::add(self.placers)?;
         chains::add(self.schedulers)?;
-        let mut known: Vec<_> = longhaul_kinds::KINDS
+        let mut known: Vec<_> = longhaul_experiment_kinds::KINDS
             .iter()
             .flat_map(|kind| kind.policies())
             .map(|policy| (policy.kind, policy.name))

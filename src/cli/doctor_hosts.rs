@@ -7,13 +7,13 @@ use std::process::ExitCode;
 use super::exit_codes::yes_or_no;
 use super::json_option::JsonOutputArgs;
 use super::output_formatting::{self, json_instead};
+use longhaul_agent_client::checkup::{self, HostCheckup};
 use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::{Message, labelled};
 use longhaul_core::sanitize::OneLine;
 use longhaul_experiment::plural::counted;
 use longhaul_hosts::InventorySelection;
-use longhaul_sessions::checkup::{self, HostCheckup};
 use longhaul_testbed::phrases::first_items;
 
 pub(super) fn run(

@@ -17,7 +17,7 @@ use longhaul_core::remedy;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_core::storage;
-use longhaul_kinds::KINDS;
+use longhaul_experiment_kinds::KINDS;
 
 /// Write the example input files to a directory.
 #[derive(Debug, Args)]

@@ -18,7 +18,9 @@ use longhaul_core::remedy;
 use longhaul_core::{formats, storage};
 use longhaul_experiment::report::history_picture;
 use longhaul_experiment::result_table::ResultTable;
-use longhaul_kinds::programs::history::{ConsistencyCheck, History, InvalidHistory, MAX_BYTES};
+use longhaul_experiment_kinds::programs::history::{
+    ConsistencyCheck, History, InvalidHistory, MAX_BYTES,
+};
 
 /// Check the operations that clients have recorded.
 #[derive(Debug, Args)]

@@ -15,7 +15,7 @@ use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::Message;
 use longhaul_core::topology::NodeName;
-use longhaul_kinds::programs::lab_supervisor::{
+use longhaul_experiment_kinds::programs::lab_supervisor::{
     self, LabProgramsError, ProgramFileLifetime, ProgramsSection,
 };
 use longhaul_netns::program_control;

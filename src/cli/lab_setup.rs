@@ -8,7 +8,7 @@ use longhaul_agent::awake;
 use longhaul_agent::entry_points::lab_environment;
 use longhaul_console::output;
 use longhaul_core::message::{Message, Role, labelled};
-use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
+use longhaul_experiment_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_netns::{HostNetworkAccess, Lab, LabOptions};
 use longhaul_network::intended::{IntendedNetwork, Mtu, NameScope};
 use longhaul_testbed::{Testbed, backends_in_words};

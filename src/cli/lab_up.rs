@@ -17,8 +17,8 @@ use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::{Message, texts};
 use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_experiment_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_jobs::supervision::SignalQueue;
-use longhaul_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_netns::addressing::host_names;
 use longhaul_netns::exec::SignalForwarder;
 use longhaul_netns::{

@@ -11,7 +11,7 @@ use super::output_formatting;
 use super::shell_completion;
 use longhaul_core::formats;
 use longhaul_experiment::plan::PolicyDescriptor;
-use longhaul_kinds::{KINDS, policies};
+use longhaul_experiment_kinds::{KINDS, policies};
 
 /// List load-balancing and placement policies and their parameters.
 #[derive(Debug, Args)]
@@ -117,7 +117,7 @@ mod tests {
         let list: Vec<serde_json::Value> =
             longhaul_core::json::from_str(&printed(None, true).expect("JSON")).expect("a list");
         let chains = longhaul_policies::chains::POLICIES;
-        let domains = longhaul_kinds::domains::POLICIES;
+        let domains = longhaul_experiment_kinds::domains::POLICIES;
         let shared = longhaul_policies::balance::POLICIES.len()
             + longhaul_policies::placement::POLICIES.len();
         assert_eq!(list.len(), shared + chains.len() + domains.len());

@@ -88,14 +88,14 @@ use longhaul_bench as bench;
 use longhaul_console::{json_option, output, progress};
 use longhaul_core::message::Message;
 use longhaul_dataplane::remote::{self, ProgramEntryPoints};
+use longhaul_experiment_kinds::programs::lab_supervisor;
 use longhaul_jobs::supervision::process_tree;
-use longhaul_kinds::programs::lab_supervisor;
 use nix::sys::signal::{SigHandler, Signal, signal};
 
 use longhaul_agent::awake;
 use longhaul_agent::entry_points as agent;
 use longhaul_agent::process_control::keep_freed_memory;
-use longhaul_containers::container_watcher;
+use longhaul_compose::container_watcher;
 use longhaul_core::program;
 use longhaul_core::program::finish;
 use longhaul_core::sanitize::is_terminal_control;
@@ -207,14 +207,16 @@ pub fn main() -> ExitCode {
     // Internal subcommands with which the program re-executes itself; they are hidden from users.
     match command {
         Some(HOLDER_COMMAND) => return exit_code(holder_main(&agent::rescue)),
-        Some(longhaul_sessions::follower::COMMAND) => return container_watcher::main(),
+        Some(longhaul_agent_client::follower::COMMAND) => return container_watcher::main(),
         Some(process_tree::COMMAND) => {
             return finish(|_| Ok(process_tree::main(&arguments[2..])?.into()));
         }
         Some(UPLINK_COMMAND) => {
             return exit_code(uplink_main(arguments.get(2).and_then(|name| name.to_str())));
         }
-        Some(longhaul_external::workload::COMMAND) => return longhaul_external::workload::main(),
+        Some(longhaul_external_policies::workload::COMMAND) => {
+            return longhaul_external_policies::workload::main();
+        }
         Some(lab_supervisor::COMMAND) => return lab_programs::main(),
         Some(awake::COMMAND) => return exit_code(i32::from(awake::main().is_err())),
         Some(longhaul_uml::guest_init::COMMAND) if arguments.len() > 2 => {

@@ -21,7 +21,7 @@ use longhaul_experiment::plural::counted;
 use longhaul_experiment::run::{InputDigests, PlanFileCopies, RunDirectory};
 use longhaul_experiment::traces_file::read_plan_input;
 use longhaul_experiment::trials::Plan;
-use longhaul_kinds::KINDS;
+use longhaul_experiment_kinds::KINDS;
 use longhaul_network::intended::IntendedNetwork;
 
 /// Create and check experiment plans.

@@ -10,12 +10,14 @@ use anyhow::Context;
 use clap::{Args, Subcommand};
 use longhaul_console::output;
 use longhaul_core::units::Span;
-use longhaul_external::common_messages::parameters;
-use longhaul_external::conversation_replay::{
+use longhaul_external_policies::common_messages::parameters;
+use longhaul_external_policies::conversation_replay::{
     ConversationReplay, ReplaySummary, SubscribedQueryKind, built_in,
 };
-use longhaul_external::policy_process::{PolicyProcess, REPLY_TIMEOUT};
-use longhaul_external::{ProgramError, balancing_protocol, chains_protocol, placement_protocol};
+use longhaul_external_policies::policy_process::{PolicyProcess, REPLY_TIMEOUT};
+use longhaul_external_policies::{
+    ProgramError, balancing_protocol, chains_protocol, placement_protocol,
+};
 
 use super::place::parse_settings;
 use super::shared_args::read_text;

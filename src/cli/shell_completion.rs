@@ -71,7 +71,7 @@ pub(super) fn nodes() -> ArgValueCandidates {
 /// Completes the names of all policies.
 pub(super) fn policies() -> ArgValueCandidates {
     ArgValueCandidates::new(|| {
-        longhaul_kinds::policies()
+        longhaul_experiment_kinds::policies()
             .into_iter()
             .map(|policy| CompletionCandidate::new(policy.name).help(Some(policy.what.into())))
             .collect()

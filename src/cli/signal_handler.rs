@@ -37,7 +37,7 @@ pub(super) fn end_programs_first() -> anyhow::Result<()> {
 
 /// Stops all policy programs, and exits with the code for `signal`.
 fn exit_on(signal: u8) -> ! {
-    longhaul_external::policy_process::end_all();
+    longhaul_external_policies::policy_process::end_all();
     std::process::exit(i32::from(128 + signal));
 }
 

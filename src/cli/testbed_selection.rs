@@ -8,8 +8,9 @@ use clap::{Arg, Args};
 
 use super::kube::{KubeArgs, KubeMatrixArgs};
 use super::shell_completion;
+use longhaul_agent_client::inventory::{Inventory, is_interface_name};
+use longhaul_compose::{ComposeFiles, ComposeSelector, MountedJob, compose};
 use longhaul_console::output;
-use longhaul_containers::{ComposeFiles, ComposeSelector, MountedJob, compose};
 use longhaul_core::message::Message;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::plan::TestbedKind as PlanTestbed;
@@ -17,7 +18,6 @@ use longhaul_hosts::InventorySelection;
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_matrix::DelayMatrix;
 use longhaul_netns::{LabSelector, living};
-use longhaul_sessions::inventory::{Inventory, is_interface_name};
 use longhaul_testbed::enclosing_job;
 use longhaul_testbed::enclosing_job::LAB_VARIABLE;
 use longhaul_testbed::port::{ConnectPurpose, ConnectedTestbed, TestbedSelection, TrialNodes};

@@ -1,8 +1,8 @@
 //! Queries of compose projects, with their errors as text.
 
-use longhaul_containers::compose as engine;
-use longhaul_containers::compose::StoppedContainer;
-use longhaul_sessions::inventory::Inventory;
+use longhaul_agent_client::inventory::Inventory;
+use longhaul_compose::compose as engine;
+use longhaul_compose::compose::StoppedContainer;
 
 pub fn runs(project: &str) -> Result<bool, String> {
     engine::runs(project).map_err(|error| error.to_string())

@@ -69,7 +69,7 @@ pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
 
 wrapper! {
     #[derive(Debug)]
-    pub struct LabPrograms(longhaul_kinds::programs::LabPrograms);
+    pub struct LabPrograms(longhaul_experiment_kinds::programs::LabPrograms);
 }
 
 impl LabPrograms {

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use longhaul_agent::protocol::{self, ApplyOutcome};
+use longhaul_agent_client::HostTestbed;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{LargePacketReport, NodeClocks, ProbePattern, RateTestRequest};
 use longhaul_network::compat::{FromEngine, Row, ToEngine, forward, released};
-use longhaul_sessions::HostTestbed;
 use longhaul_shaping::{BackendChoice, KernelCapabilities};
 use longhaul_testbed::NodeEvent;
 use longhaul_testbed::{

@@ -2,11 +2,11 @@
 
 #[doc(hidden)]
 pub mod experiment {
-    pub use longhaul_kinds::compat::KINDS;
-    pub use longhaul_kinds::policies;
+    pub use longhaul_experiment_kinds::compat::KINDS;
+    pub use longhaul_experiment_kinds::policies;
 
     pub mod balancing {
-        pub use longhaul_kinds::balancing::{
+        pub use longhaul_experiment_kinds::balancing::{
             BalancingScenario as Balancing, ClientGroup as Crowd, ClientSettings as Clients,
             ConnectionMode as Connections, InstancePlacement as Instances, NodeSelection as Nodes,
             PreparedTrial as Ready, QueueDiscipline as Discipline, RequestSource as Source,
@@ -15,7 +15,7 @@ pub mod experiment {
     }
 
     pub mod chains {
-        pub use longhaul_kinds::chains::{
+        pub use longhaul_experiment_kinds::chains::{
             ChainsReportParameters as ChainsFacts, ChainsScenario as Chains, LinkSettings as Link,
             METRICS, MOST_HOSTS,
         };
@@ -27,8 +27,8 @@ pub mod experiment {
     }
 
     pub mod domains {
-        pub use longhaul_kinds::compat::domains::Managing;
-        pub use longhaul_kinds::domains::{
+        pub use longhaul_experiment_kinds::compat::domains::Managing;
+        pub use longhaul_experiment_kinds::domains::{
             ApplicationSource as Application, MOST_DOMAINS, ManagerSelector as Who, POLICIES,
             RandomApplication as Generated, TimelineEvent as Change,
         };
@@ -53,8 +53,8 @@ pub mod experiment {
     }
 
     pub mod placement {
-        pub use longhaul_kinds::compat::compare;
-        pub use longhaul_kinds::placement::{
+        pub use longhaul_experiment_kinds::compat::compare;
+        pub use longhaul_experiment_kinds::placement::{
             ALIKE_METRICS, Capacity, GraphError, GraphService, InitialPlacement as Start, METRICS,
             NodeCapacities as Capacities, PlacementReportParameters as PlacementFacts,
             PlacementScenario as Placing, RandomGraphSettings as Generated, ServiceGraph,
@@ -74,7 +74,7 @@ pub mod experiment {
 
     pub mod programs {
         pub use crate::compat::lab::LabPrograms;
-        pub use longhaul_kinds::programs::{
+        pub use longhaul_experiment_kinds::programs::{
             LIST, LabProgram, LabProgramList, ProgramsScenario as Programs,
         };
     }
@@ -90,8 +90,8 @@ pub mod experiment {
     }
 
     pub mod rescheduling {
-        pub use longhaul_kinds::compat::rescheduling::Rescheduling;
-        pub use longhaul_kinds::rescheduling::{
+        pub use longhaul_experiment_kinds::compat::rescheduling::Rescheduling;
+        pub use longhaul_experiment_kinds::rescheduling::{
             InitialPlacement as Start, Load, NodeCapacities as Capacities, RequestSource as Source,
             TimelineEvent as Change, TrafficUnit as Traffic, TriggerSettings as Watch,
         };

@@ -95,7 +95,7 @@ pub mod agent {
 
 #[doc(hidden)]
 pub mod inventory {
-    pub use longhaul_sessions::inventory::{
+    pub use longhaul_agent_client::inventory::{
         ContainerName, Engine, Host, HostAccess as Reach, InterfaceChoice as Interface, Inventory,
         InventoryError, MAX_HOSTS, SshTarget, parse,
     };
@@ -171,29 +171,29 @@ pub mod testbed {
     };
 
     pub mod containers {
-        pub use longhaul_sessions::engine::engine_cli::{find, with_label};
-        pub use longhaul_sessions::engine::inspect::Container;
+        pub use longhaul_agent_client::engine::engine_cli::{find, with_label};
+        pub use longhaul_agent_client::engine::inspect::Container;
 
         pub mod compose {
             pub use crate::compat::compose::{has_nodes, inventory, runs, stopped};
-            pub use longhaul_containers::compose::{
+            pub use longhaul_compose::compose::{
                 StoppedContainer as Stopped, exists, project_name,
             };
             pub use longhaul_testbed::port::node_matching::{NO_REGION, REGION};
         }
 
         pub mod record {
-            pub use longhaul_sessions::delay_record::{
+            pub use longhaul_agent_client::delay_record::{
                 DelayRecord as Record, LockedRecord as Held,
             };
         }
     }
 
     pub mod hosts {
-        pub use longhaul_jobs::remote_programs::RemoteProgramConnections as HostPrograms;
-        pub use longhaul_sessions::{
+        pub use longhaul_agent_client::{
             HostTestbed as Hosts, MARK, RemoteShell as Caller, clean_all, starts,
         };
+        pub use longhaul_jobs::remote_programs::RemoteProgramConnections as HostPrograms;
         pub use longhaul_testbed::port::CleanupOutcome as Cleanup;
         pub use longhaul_testbed::port::program_launcher::AgentLauncher as Start;
     }

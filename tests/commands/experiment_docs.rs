@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use longhaul_experiment::trials::Plan;
+use longhaul_experiment_kinds::KINDS;
 use longhaul_formats::{ReadError, read_bytes};
-use longhaul_kinds::KINDS;
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use longhaul_agent_client::inventory;
 use longhaul_core::limited_reader;
 use longhaul_formats::internal;
 use longhaul_policies::chains::integer_program;
-use longhaul_sessions::inventory;
 
 use longhaul_core::yaml;
 use longhaul_dataplane::proxy;
 use longhaul_experiment::{plan, report};
-use longhaul_kinds::{chains, domains, programs};
+use longhaul_experiment_kinds::{chains, domains, programs};
 use longhaul_network::timeline;
 use longhaul_policies::placement;
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 
 use longhaul_core::units::Span;
-use longhaul_kinds::placement::ServiceGraph;
+use longhaul_experiment_kinds::placement::ServiceGraph;
 
 use super::user::User;
 

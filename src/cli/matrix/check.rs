@@ -13,8 +13,8 @@ use crate::cli::shared_args::read_text;
 use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::terminal::EscapingWriter;
+use longhaul_experiment_kinds::programs::LabPrograms;
 use longhaul_formats::DelayUnit;
-use longhaul_kinds::programs::LabPrograms;
 use longhaul_matrix::statistics::asymmetry;
 use longhaul_network::intended::ImpairmentTableFiles;
 

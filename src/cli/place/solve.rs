@@ -4,9 +4,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use longhaul_external::common_messages::parameters;
-use longhaul_external::placement_protocol::ProgramPlacer;
-use longhaul_external::policy_process::{PolicyProcess, REPLY_TIMEOUT};
+use longhaul_external_policies::common_messages::parameters;
+use longhaul_external_policies::placement_protocol::ProgramPlacer;
+use longhaul_external_policies::policy_process::{PolicyProcess, REPLY_TIMEOUT};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};

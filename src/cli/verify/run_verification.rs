@@ -15,7 +15,7 @@ use longhaul_core::host_info::NoiseMeter;
 use longhaul_core::message::{Message, labelled};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
-use longhaul_kinds::programs::lab_supervisor::{ProgramFileLifetime, ProgramsSection};
+use longhaul_experiment_kinds::programs::lab_supervisor::{ProgramFileLifetime, ProgramsSection};
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{DelayComparison, ImpairmentCheck, LinkVerdict, ProbeSample};
 use longhaul_netns::{Lab, LabOptions};

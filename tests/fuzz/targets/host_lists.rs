@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use crate::claims;
-use longhaul_sessions::inventory::Inventory;
+use longhaul_agent_client::inventory::Inventory;
 
 pub(crate) const WORDS: &[&str] = &[
     "paris=",

@@ -363,7 +363,7 @@ pub(crate) const HISTORY: &[&str] = &[
 
 /// Checks that the violations of a history refer to its operations.
 pub(crate) fn history(bytes: &[u8]) {
-    use longhaul_kinds::programs::history::{ConsistencyCheck, parse};
+    use longhaul_experiment_kinds::programs::history::{ConsistencyCheck, parse};
 
     match parse(&String::from_utf8_lossy(bytes)) {
         Err(error) => {

@@ -9,7 +9,7 @@ use longhaul_dataplane::proxy;
 use longhaul_dataplane::serving::{FramingError, FramingParser};
 use longhaul_experiment::plan::{MAX_TRIALS, PlanError};
 use longhaul_experiment::trials::Plan;
-use longhaul_kinds::placement::ServiceGraph;
+use longhaul_experiment_kinds::placement::ServiceGraph;
 
 use crate::claims;
 

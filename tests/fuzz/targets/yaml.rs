@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use longhaul_agent_client::inventory;
 use longhaul_formats::ReadOptions;
 use longhaul_jobs::wrap::PublishedPort;
 use longhaul_network::intended::{IntendedNetwork, TrafficSelector};
 use longhaul_network::timeline::parse_schedule;
-use longhaul_sessions::inventory;
 use longhaul_shaping::{Impairment, PacketSelector};
 
 use crate::claims;

@@ -10,7 +10,7 @@ use longhaul_experiment::kind_traits::TrialClockReading;
 use longhaul_experiment::trials::Plan;
 use longhaul_harness::programs;
 // Links the kinds, which then register themselves.
-use longhaul_kinds as _;
+use longhaul_experiment_kinds as _;
 
 const PLAN: &str = "\
 apiVersion: longhaul/v1

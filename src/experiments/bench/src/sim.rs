@@ -17,7 +17,7 @@ use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::plan::PlanError;
 use longhaul_experiment::trials::Plan;
-use longhaul_kinds::balancing::{BalancingScenario, PreparedTrial};
+use longhaul_experiment_kinds::balancing::{BalancingScenario, PreparedTrial};
 use longhaul_sim::{EventQueue, RandomStreams};
 
 /// Measure how many events per second the simulator processes on one core.

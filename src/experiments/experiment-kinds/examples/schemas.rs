@@ -4,13 +4,15 @@ use schemars::generate::SchemaSettings;
 use schemars::{Schema, SchemaGenerator};
 use serde_json::{Value, json};
 
+use longhaul_agent_client::inventory::Inventory;
 use longhaul_consensus::DomainModel;
 use longhaul_experiment::plan::{PolicyDescriptor, ScenarioInput};
-use longhaul_kinds::{KINDS, balancing, chains, domains, placement, programs, rescheduling};
+use longhaul_experiment_kinds::{
+    KINDS, balancing, chains, domains, placement, programs, rescheduling,
+};
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_network::timeline::Schedule;
 use longhaul_policies::parameters::{Definition, Kind};
-use longhaul_sessions::inventory::Inventory;
 
 fn main() {
     let mut generator = SchemaSettings::draft07().into_generator();

@@ -14,7 +14,7 @@
 //! A reply is checked against its query, and a wrong one is a [`ReplyError`]:
 //!
 //! ```
-//! use longhaul_external::balancing_protocol::picked;
+//! use longhaul_external_policies::balancing_protocol::picked;
 //!
 //! let instances = ["near", "far"];
 //! assert_eq!(picked(r#"{"instance":"far"}"#, instances.into_iter())?.decided, 1);

@@ -6,13 +6,13 @@ use std::process::Command;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
+use longhaul_agent_client::clock::MonotonicClock;
+use longhaul_agent_client::session::{Session, SessionEvent};
 use longhaul_core::topology::NodeIndex;
 use longhaul_netns::program::{
     Executable, LauncherMessage, LauncherNotice, LauncherRequest, ProgramConfig, ProgramExit,
     StateReport, TrialPaths,
 };
-use longhaul_sessions::clock::MonotonicClock;
-use longhaul_sessions::session::{Session, SessionEvent};
 use longhaul_testbed::TestbedError;
 
 /// Timeout from the login to the first answer, also used for slow requests.

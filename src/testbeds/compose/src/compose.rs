@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 
 use super::error::ProjectError;
+use longhaul_agent_client::engine::engine_cli::{ContainerFilter, listed};
+use longhaul_agent_client::engine::engine_error::EngineError;
+use longhaul_agent_client::engine::inspect::{Container, ContainerDetails, PROJECT};
+use longhaul_agent_client::inventory::{ContainerName, Engine, Host, Inventory, MAX_HOSTS};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeName;
 use longhaul_core::yaml;
 use longhaul_network::intended::LookupNode;
-use longhaul_sessions::engine::engine_cli::{ContainerFilter, listed};
-use longhaul_sessions::engine::engine_error::EngineError;
-use longhaul_sessions::engine::inspect::{Container, ContainerDetails, PROJECT};
-use longhaul_sessions::inventory::{ContainerName, Engine, Host, Inventory, MAX_HOSTS};
 use longhaul_testbed::port::node_matching::{NO_REGION, REGION};
 use longhaul_testbed::{ErrorKind, TestbedError, parallel};
 
@@ -374,7 +374,7 @@ pub(super) fn without_members(project: &str) -> String {
     } else {
         format!(
             "{why} ({})",
-            longhaul_sessions::engine::engine_error::join(&reasons)
+            longhaul_agent_client::engine::engine_error::join(&reasons)
         )
     }
 }

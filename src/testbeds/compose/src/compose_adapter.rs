@@ -12,11 +12,11 @@ use super::compose::{self, ENGINES, StoppedContainer};
 use super::project_nodes::{KIND, ProjectNodes};
 use super::reconciler::{DelayOwner, REPLAYS, Reconciler};
 use super::rule_state::RuleState;
+use longhaul_agent_client::delay_record::DelayRecord;
+use longhaul_agent_client::{HostTestbed, RemoteShell, connect_target};
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::Node;
 use longhaul_network::intended::{IntendedNetwork, LookupNode, NameScope, Regions, RuleChange};
-use longhaul_sessions::delay_record::DelayRecord;
-use longhaul_sessions::{HostTestbed, RemoteShell, connect_target};
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::port::{
     AdapterStatus, ConnectPurpose, ConnectedTestbed, DelayGap, DelayHolder, LockOwnerSettings,

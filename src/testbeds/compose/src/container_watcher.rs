@@ -11,12 +11,12 @@ use nix::sys::signal::SigSet;
 
 use super::reconciler::{DelayOwner, Reconciler};
 use longhaul_agent::process_control::{leave_starter, set_name};
+use longhaul_agent_client::delay_record::{DelayRecord, ListedContainer, LockedRecord};
+use longhaul_agent_client::follower::{READY, WatchTarget};
+use longhaul_agent_client::inventory::{HostAccess, Inventory};
+use longhaul_agent_client::{HostTestbed, RemoteShell};
 use longhaul_core::log::OrLog;
 use longhaul_core::program::version;
-use longhaul_sessions::delay_record::{DelayRecord, ListedContainer, LockedRecord};
-use longhaul_sessions::follower::{READY, WatchTarget};
-use longhaul_sessions::inventory::{HostAccess, Inventory};
-use longhaul_sessions::{HostTestbed, RemoteShell};
 use longhaul_testbed::port::{BackendChoices, MonitorEvent, UnresolvedDelays, mismatch};
 use longhaul_testbed::{Testbed, TestbedError};
 

@@ -1,8 +1,8 @@
 //! The error of selecting the containers of a project.
 
+use longhaul_agent_client::engine::engine_error::{EngineError, join};
+use longhaul_agent_client::inventory::MAX_HOSTS;
 use longhaul_core::topology::NameError;
-use longhaul_sessions::engine::engine_error::{EngineError, join};
-use longhaul_sessions::inventory::MAX_HOSTS;
 use longhaul_testbed::{ErrorKind, TestbedError};
 
 /// The reason why the nodes of a compose project cannot be listed.

@@ -17,7 +17,7 @@ use nix::sys::signal::{SigSet, Signal};
 use serde_json::Value;
 
 use super::compose::Labels;
-use longhaul_sessions::inventory::Engine;
+use longhaul_agent_client::inventory::Engine;
 
 /// A container lifecycle event reported by an engine.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,8 +8,8 @@ use super::control::JobSocket;
 use super::events::{ContainerAction, ContainerEvent};
 use super::project_nodes::KIND;
 use super::service_runs::Membership;
-use longhaul_sessions::engine::engine_cli::is_oom_killed_in_podman;
-use longhaul_sessions::engine::inspect::Container;
+use longhaul_agent_client::engine::engine_cli::is_oom_killed_in_podman;
+use longhaul_agent_client::engine::inspect::Container;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::TestbedLock;
 

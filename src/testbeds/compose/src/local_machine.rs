@@ -7,9 +7,9 @@ use nix::ifaddrs::getifaddrs;
 use super::compose::ProjectNode;
 use ipnet::IpNet;
 use longhaul_agent::protocol::ALL_INTERFACES;
+use longhaul_agent_client::inventory::{Host, HostAccess, InterfaceChoice, SshTarget};
 use longhaul_core::topology::NodeName;
 use longhaul_network::intended::LookupNode;
-use longhaul_sessions::inventory::{Host, HostAccess, InterfaceChoice, SshTarget};
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::mismatch;
 

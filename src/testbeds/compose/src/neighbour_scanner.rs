@@ -10,8 +10,8 @@ use super::compose::GUEST_OF;
 use super::events::{ContainerAction, ContainerEvent};
 use super::project_nodes::ProjectNodes;
 use super::run_tracker::gap;
-use longhaul_sessions::engine::inspect::Container;
-use longhaul_sessions::engine::procfs;
+use longhaul_agent_client::engine::inspect::Container;
+use longhaul_agent_client::engine::procfs;
 use longhaul_testbed::port::MonitorEvent;
 use longhaul_testbed::port::node_matching::{NO_REGION, REGION};
 

@@ -1,4 +1,4 @@
-//! Installs the [routes to published ports](longhaul_sessions::engine::published_ports) in the
+//! Installs the [routes to published ports](longhaul_agent_client::engine::published_ports) in the
 //! containers, and reports
 //! the packets that the machine relays nevertheless.
 
@@ -12,9 +12,9 @@ use nix::sched::{CloneFlags, setns};
 
 use super::compose::ProjectNode;
 use super::project_nodes::ProjectNodes;
+use longhaul_agent_client::engine::published_ports::{PublishedPortRoute, counting, redirecting};
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeName;
-use longhaul_sessions::engine::published_ports::{PublishedPortRoute, counting, redirecting};
 use longhaul_tc::nftables::{Table, TableEdit, TableFamily, TableLifetime};
 use longhaul_tc::tcp_sockets::TcpSockets;
 use longhaul_testbed::port::{DelayGap, MonitorEvent};

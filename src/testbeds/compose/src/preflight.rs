@@ -1,9 +1,9 @@
 //! Finds the mistakes that would fail a job, before its project is started.
 
 use super::compose_cli::ComposeCli;
+use longhaul_agent_client::engine::engine_cli;
+use longhaul_agent_client::inventory::Engine;
 use longhaul_network::intended::{LookupNode, find_region};
-use longhaul_sessions::engine::engine_cli;
-use longhaul_sessions::inventory::Engine;
 use longhaul_testbed::port::{UnresolvedDelays, is_positional, mismatch, missing_entry};
 use longhaul_testbed::{ErrorKind, TestbedError};
 

@@ -6,12 +6,12 @@ use super::compose::ProjectNode;
 use super::job_settings::is_reaper;
 use super::local_machine::LocalMachineNode;
 use super::{Adoption, compose};
+use longhaul_agent_client::engine::engine_cli::ContainerFilter;
+use longhaul_agent_client::engine::inspect::Container;
+use longhaul_agent_client::engine::procfs;
+use longhaul_agent_client::engine::published_ports::PublishedPort;
+use longhaul_agent_client::inventory::{Engine, Inventory};
 use longhaul_network::intended::{IntendedNetwork, LookupNode};
-use longhaul_sessions::engine::engine_cli::ContainerFilter;
-use longhaul_sessions::engine::inspect::Container;
-use longhaul_sessions::engine::procfs;
-use longhaul_sessions::engine::published_ports::PublishedPort;
-use longhaul_sessions::inventory::{Engine, Inventory};
 use longhaul_testbed::port::node_matching::{NO_REGION, REGION};
 use longhaul_testbed::port::{TestbedLock, fit_members, mismatch};
 use longhaul_testbed::{ErrorKind, TestbedError};
@@ -52,7 +52,7 @@ fn with_adopted(
         if adoption.covers(id, labels) {
             adopted.insert(id.clone());
         }
-        compose::label(labels, longhaul_sessions::engine::inspect::PROJECT) == project
+        compose::label(labels, longhaul_agent_client::engine::inspect::PROJECT) == project
             || compose::region(labels).is_some()
             || adoption.is_new(&details.container)
     });

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use super::compose;
 use super::compose::{ContainerList, ProjectRelation};
-use longhaul_sessions::engine::engine_cli;
-use longhaul_sessions::engine::engine_cli::ContainerFilter;
-use longhaul_sessions::engine::inspect::ContainerDetails;
-use longhaul_sessions::inventory::Engine;
+use longhaul_agent_client::engine::engine_cli;
+use longhaul_agent_client::engine::engine_cli::ContainerFilter;
+use longhaul_agent_client::engine::inspect::ContainerDetails;
+use longhaul_agent_client::inventory::Engine;
 use longhaul_testbed::port::node_matching::NO_REGION;
 use longhaul_testbed::{ErrorKind, TestbedError};
 
@@ -164,11 +164,11 @@ impl ProjectSnapshot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use longhaul_sessions::engine::inspect::Container;
+    use longhaul_agent_client::engine::inspect::Container;
 
     fn service(pid: Option<u32>, exit_code: i32, started_at: &str) -> ContainerDetails {
         let labels = [
-            (longhaul_sessions::engine::inspect::PROJECT, "shop"),
+            (longhaul_agent_client::engine::inspect::PROJECT, "shop"),
             (compose::SERVICE, "db"),
         ];
         ContainerDetails {

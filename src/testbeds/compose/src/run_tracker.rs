@@ -2,8 +2,8 @@
 
 use super::compose::{self, ProjectNode, ProjectRelation};
 use super::events::{ContainerAction, ContainerEvent};
+use longhaul_agent_client::engine::inspect::Container;
 use longhaul_core::topology::NodeName;
-use longhaul_sessions::engine::inspect::Container;
 use longhaul_testbed::port::{DelayGap, MonitorEvent};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,7 +45,7 @@ pub(super) fn is_relevant(project: &str, labels: &compose::Labels) -> bool {
     match compose::owner(labels) {
         Some(owner) if owner != project => false,
         _ => {
-            compose::label(labels, longhaul_sessions::engine::inspect::PROJECT) == project
+            compose::label(labels, longhaul_agent_client::engine::inspect::PROJECT) == project
                 || compose::region(labels).is_some()
         }
     }
@@ -131,7 +131,7 @@ mod tests {
         let started = ContainerAction::Started {
             name: "db".to_owned(),
             labels: [(
-                longhaul_sessions::engine::inspect::PROJECT.to_owned(),
+                longhaul_agent_client::engine::inspect::PROJECT.to_owned(),
                 "shop".to_owned(),
             )]
             .into(),

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::compose;
 use super::compose::{Labels, SERVICE};
-use longhaul_sessions::engine::inspect::{Container, PROJECT};
+use longhaul_agent_client::engine::inspect::{Container, PROJECT};
 
 /// Label with the folder of a project's first compose file.
 const FOLDER: &str = "com.docker.compose.project.working_dir";

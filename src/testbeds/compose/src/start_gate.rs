@@ -22,8 +22,8 @@ use nix::sys::ptrace::{self, Options};
 use nix::sys::signal::SigSet;
 use nix::unistd::Pid;
 
-use longhaul_sessions::engine::inspect::Container;
-use longhaul_sessions::engine::procfs;
+use longhaul_agent_client::engine::inspect::Container;
+use longhaul_agent_client::engine::procfs;
 
 use longhaul_core::processes::{self, ProcStat};
 

@@ -5,14 +5,14 @@ use std::time::Duration;
 use std::time::SystemTime;
 
 use crate::followed_lists;
+use longhaul_agent_client::inventory::{HostAccess, Inventory};
+use longhaul_agent_client::member_state::MemberState;
+use longhaul_agent_client::panic_cleanup::sweep_hosts;
+use longhaul_agent_client::{HostTestbed, RemoteShell};
 use longhaul_core::name_lookup;
 use longhaul_core::program::version;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_network::intended::{IntendedNetwork, LookupNode, NameScope, Regions, RuleChange};
-use longhaul_sessions::inventory::{HostAccess, Inventory};
-use longhaul_sessions::member_state::MemberState;
-use longhaul_sessions::panic_cleanup::sweep_hosts;
-use longhaul_sessions::{HostTestbed, RemoteShell};
 use longhaul_testbed::membership::has_network;
 use longhaul_testbed::port::{
     AdapterStatus, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayHolder, OperationReport,
@@ -50,7 +50,7 @@ impl InventorySelection {
                 if std::path::Path::new(&command).exists() {
                     return vec![command];
                 }
-                longhaul_sessions::ssh::split_command(&command)
+                longhaul_agent_client::ssh::split_command(&command)
             })
             .or_else(|| self.inventory.ssh_command.clone())
             .unwrap_or_else(|| vec!["ssh".to_owned()])

@@ -9,12 +9,12 @@ use std::time::{Duration, SystemTime};
 
 use tempfile::NamedTempFile;
 
+use longhaul_agent_client::delay_record::{DelayRecord, ListedContainer};
+use longhaul_agent_client::follower;
+use longhaul_agent_client::follower::WatchTarget;
+use longhaul_agent_client::inventory::Inventory;
 use longhaul_core::log::OrLog;
 use longhaul_core::random::fnv1a;
-use longhaul_sessions::delay_record::{DelayRecord, ListedContainer};
-use longhaul_sessions::follower;
-use longhaul_sessions::follower::WatchTarget;
-use longhaul_sessions::inventory::Inventory;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::runtime_folder::{make_root, remove_root, root};
 

@@ -6,12 +6,12 @@ use std::net::Ipv6Addr;
 use std::path::Path;
 
 use super::ansible::{self, AnsibleError};
+use longhaul_agent_client::inventory::name_list::content_lines;
+use longhaul_agent_client::inventory::{Inventory, InventoryError, NameListError, parse};
 use longhaul_core::limited_reader;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::text_decoding::{TextDecodeError, decode};
 use longhaul_network::intended::is_impairment_file;
-use longhaul_sessions::inventory::name_list::content_lines;
-use longhaul_sessions::inventory::{Inventory, InventoryError, NameListError, parse};
 
 /// Endings that mark a missing file, as opposed to a host in a domain.
 const FILE_EXTENSIONS: [&str; 11] = [

@@ -1,11 +1,11 @@
 //! The hosts of an inventory as the nodes of a plan's trials.
 
 use super::adapter::InventorySelection;
+use longhaul_agent_client::MARK;
+use longhaul_agent_client::connector::starts;
+use longhaul_agent_client::inventory::{Host, HostAccess};
 use longhaul_core::program::version;
 use longhaul_core::topology::NodeName;
-use longhaul_sessions::MARK;
-use longhaul_sessions::connector::starts;
-use longhaul_sessions::inventory::{Host, HostAccess};
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::{
     ConnectPurpose, ProgramLauncher, TestbedSelection, TrialNodes, mismatch,

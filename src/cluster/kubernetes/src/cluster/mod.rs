@@ -110,9 +110,9 @@ pub fn command() -> ExitCode {
     }
     if arguments
         .get(1)
-        .is_some_and(|arg| arg == longhaul_external::workload::COMMAND)
+        .is_some_and(|arg| arg == longhaul_external_policies::workload::COMMAND)
     {
-        return longhaul_external::workload::main();
+        return longhaul_external_policies::workload::main();
     }
     let Cli { command, health } = Cli::parse();
     finish(|_| {

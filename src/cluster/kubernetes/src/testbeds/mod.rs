@@ -33,8 +33,8 @@ pub use self::pod_selection::PodSelection;
 
 use crate::kubectl::KubectlError;
 use crate::{PodError, TESTBED};
+use longhaul_agent_client::inventory::{Host, HostAccess, InterfaceChoice, Inventory, SshTarget};
 use longhaul_core::topology::NodeName;
-use longhaul_sessions::inventory::{Host, HostAccess, InterfaceChoice, Inventory, SshTarget};
 use longhaul_testbed::port::{DelayGap, MonitorEvent, TestbedIdentity, mismatch};
 use longhaul_testbed::{ErrorKind, TestbedError};
 

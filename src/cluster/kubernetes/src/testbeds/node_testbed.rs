@@ -14,10 +14,10 @@ use super::{NodeMap, host, identity, inventory, pod_cleanup};
 use crate::kubectl::{Kubectl, KubectlError, TESTBED, TestbedNode, node_name};
 use crate::node_delays::repels_agents;
 use crate::{DELAYS_KIND, PodNetworks};
+use longhaul_agent_client::inventory::{Host, Inventory};
+use longhaul_agent_client::{RemoteShell, connect_target, sweep_hosts};
 use longhaul_core::topology::NodeName;
 use longhaul_rescheduler::cluster::Node;
-use longhaul_sessions::inventory::{Host, Inventory};
-use longhaul_sessions::{RemoteShell, connect_target, sweep_hosts};
 use longhaul_testbed::port::{
     CleanupReport, ConnectPurpose, ConnectedTestbed, is_positional, mismatch,
 };

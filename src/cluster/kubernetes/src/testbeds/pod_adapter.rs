@@ -12,10 +12,10 @@ use crate::pod_discovery::SelectedPods;
 use crate::service_ports::map_cluster_ips;
 use crate::{PodError, RegionPod, cluster_ip_delays};
 use longhaul_agent::protocol::ReplayRequest;
+use longhaul_agent_client::HostTestbed;
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_network::intended::{Expiry, IntendedNetwork, LookupNode, Regions, RuleChange, Rules};
-use longhaul_sessions::HostTestbed;
 use longhaul_shaping::Row;
 use longhaul_testbed::port::{
     AdapterStatus, ConnectPurpose, DelayHolder, MonitorEvent, ReplayStorage, RuleEditOutcome,
@@ -320,7 +320,10 @@ impl TestbedAdapter for PodTestbedAdapter {
         selected
             .pods
             .sort_by(|(a, _), (b, _)| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
-        longhaul_sessions::follow_pods(&mut **testbed, self.selection.pod_inventory(&selected)?)?;
+        longhaul_agent_client::follow_pods(
+            &mut **testbed,
+            self.selection.pod_inventory(&selected)?,
+        )?;
         self.names = testbed
             .nodes()
             .iter()

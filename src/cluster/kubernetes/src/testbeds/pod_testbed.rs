@@ -12,9 +12,9 @@ use super::{host, inventory, pod_identity};
 use crate::pod_delays_validation::ValidatedPodDelays;
 use crate::pod_discovery::SelectedPods;
 use crate::{PODS, PodError, RegionPod, cluster_ip_delays};
+use longhaul_agent_client::inventory::{Host, Inventory};
+use longhaul_agent_client::{RemoteShell, connect_target, sweep_hosts};
 use longhaul_network::intended::{IntendedNetwork, LookupNode};
-use longhaul_sessions::inventory::{Host, Inventory};
-use longhaul_sessions::{RemoteShell, connect_target, sweep_hosts};
 use longhaul_testbed::port::{
     CleanupOutcome, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayExpiry, OperationReport,
     TestbedSelection, UnresolvedDelays,

@@ -4,8 +4,8 @@ use std::process::Command;
 
 use super::identity;
 use crate::kubectl::{Kubectl, TESTBED};
-use longhaul_sessions::inventory::Inventory;
-use longhaul_sessions::{RemoteShell, connect_target};
+use longhaul_agent_client::inventory::Inventory;
+use longhaul_agent_client::{RemoteShell, connect_target};
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::program_launcher::AgentLauncher;
 use longhaul_testbed::port::{FixedNodesAdapter, ProgramLauncher, TrialNodes, mismatch};

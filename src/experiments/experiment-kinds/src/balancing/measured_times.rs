@@ -16,7 +16,7 @@ use longhaul_experiment::kind_traits::{
 };
 use longhaul_experiment::plan::{PlanBuildError, PlanErrorKind, ScenarioInput};
 use longhaul_experiment::trial_outcome::MetricSpec;
-use longhaul_external::PolicyConnection;
+use longhaul_external_policies::PolicyConnection;
 use longhaul_matrix::DelayMatrix;
 use longhaul_sheet::{ColumnHeader, ColumnMeaning, Sheet, SheetNote};
 use longhaul_sim::unit_interval;

@@ -10,7 +10,7 @@ use crate::trial_backend::TrialBackend;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::kind_traits::{SimulationResult, Trial};
-use longhaul_external::{PolicyConnection, ReplyError};
+use longhaul_external_policies::{PolicyConnection, ReplyError};
 use longhaul_policies::balance::{
     Balancer, Completion, InstanceId, Outcome as Ending, Policy, Setting, build,
 };

@@ -18,7 +18,7 @@ use longhaul_experiment::plan::{
     PlanBuildError, PlanErrorKind, PolicyDescriptor, ScenarioInput, Strategy,
 };
 use longhaul_experiment::trial_outcome::MetricSpec;
-use longhaul_external::PolicyConnection;
+use longhaul_external_policies::PolicyConnection;
 use longhaul_policies::chains::{self, Place, Solver, integer_program};
 use longhaul_policies::parameters::Value as Parameter;
 use longhaul_report::page::Block;

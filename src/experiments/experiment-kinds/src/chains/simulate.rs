@@ -6,7 +6,7 @@ mod region_paths;
 use rand_chacha::ChaCha8Rng;
 
 use longhaul_core::units::{Moment, Span};
-use longhaul_external::{PolicyConnection, ReplyError};
+use longhaul_external_policies::{PolicyConnection, ReplyError};
 use longhaul_policies::chains::{Central, Chooser, Place, Policy, Sidecars};
 use longhaul_sim::{EventQueue, FifoServer, RandomStreams, SimulatedNetwork, unit_interval};
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use longhaul_application::{CallTimes, ServiceGraph};
 use longhaul_core::units::{Moment, Rtt, Span};
 use longhaul_dataplane::workload::ServiceTime;
-use longhaul_external::PolicyConnection;
+use longhaul_external_policies::PolicyConnection;
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::compat::{ToEngine, forward, mirror, released};
 use longhaul_policies::placement::problem::ServiceIndex;

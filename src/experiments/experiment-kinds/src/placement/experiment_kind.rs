@@ -22,9 +22,9 @@ use longhaul_experiment::kind_traits::{
 use longhaul_experiment::metric_validity::{MetricValidity, Occasions};
 use longhaul_experiment::plan::{PlanBuildError, PolicyDescriptor, ScenarioInput, Strategy};
 use longhaul_experiment::trial_outcome::MetricSpec;
-use longhaul_external::PolicyConnection;
-use longhaul_external::common_messages::parameters;
-use longhaul_external::placement_protocol::ProgramPlacer;
+use longhaul_external_policies::PolicyConnection;
+use longhaul_external_policies::common_messages::parameters;
+use longhaul_external_policies::placement_protocol::ProgramPlacer;
 use longhaul_policies::placement;
 use longhaul_report::page::Block;
 

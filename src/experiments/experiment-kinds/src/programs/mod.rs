@@ -72,7 +72,7 @@ struct Workload {
     adapter: NodeCommand,
     /// The nodes that are asked; `None` for all.
     servers: Option<Vec<longhaul_core::topology::NodeName>>,
-    settings: longhaul_external::workload::WorkloadSettings,
+    settings: longhaul_external_policies::workload::WorkloadSettings,
 }
 
 /// A program that runs as long as the trial.

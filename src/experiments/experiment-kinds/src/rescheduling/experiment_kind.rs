@@ -16,7 +16,7 @@ use longhaul_experiment::kind_traits::{
 };
 use longhaul_experiment::plan::{PlanBuildError, PolicyDescriptor, ScenarioInput};
 use longhaul_experiment::trial_outcome::MetricSpec;
-use longhaul_external::PolicyConnection;
+use longhaul_external_policies::PolicyConnection;
 use longhaul_matrix::DelayMatrix;
 use longhaul_policies::placement;
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use longhaul_application::{CallTraffic, GraphService, HTTP_HEADER_BYTES, KILOBYTE};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Moment};
-use longhaul_external::placement_protocol::{QueryContext, ReschedulingTrigger};
+use longhaul_external_policies::placement_protocol::{QueryContext, ReschedulingTrigger};
 use longhaul_policies::placement::problem::{Draft, Service, ServiceIndex};
 use longhaul_policies::placement::trade::rescheduling_decision;
 use longhaul_policies::placement::trade::rescheduling_trigger::{Reason, Seen, Trigger};

@@ -3,9 +3,9 @@
 
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Moment, Span};
-use longhaul_external::common_messages::parameters;
-use longhaul_external::placement_protocol::ProgramPlacer;
-use longhaul_external::{PolicyConnection, ReplyError};
+use longhaul_external_policies::common_messages::parameters;
+use longhaul_external_policies::placement_protocol::ProgramPlacer;
+use longhaul_external_policies::{PolicyConnection, ReplyError};
 use longhaul_matrix::DelayMatrix;
 use longhaul_policies::placement::trade::rescheduling_trigger::Reason;
 use longhaul_policies::placement::{Cost, Placement, Placer, Policy, ProblemError, Setting, build};

@@ -3,8 +3,8 @@
 use std::process::Command;
 use std::sync::Arc;
 
+use longhaul_agent_client::HostTestbed;
 use longhaul_matrix::DelayMatrix;
-use longhaul_sessions::HostTestbed;
 use longhaul_testbed::port::{
     ConnectedTestbed, FixedNodesAdapter, ProgramLauncher, TestbedIdentity, TrialNodes,
 };

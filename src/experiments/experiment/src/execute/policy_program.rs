@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use crate::program_failure::ProgramFailure;
-use longhaul_external::policy_process::{PolicyProcess, REPLY_TIMEOUT};
-use longhaul_external::{PolicyConnection, ProgramError, ReplyError};
+use longhaul_external_policies::policy_process::{PolicyProcess, REPLY_TIMEOUT};
+use longhaul_external_policies::{PolicyConnection, ProgramError, ReplyError};
 
 /// Starts a program, runs `work` with it and shuts it down. Protocol errors become a
 /// [`ProgramFailure`].

@@ -11,7 +11,7 @@ use crate::plan::{PlanErrorKind, Strategy, TestbedLabels, Topology, TrialId};
 use crate::time_scale::TimeScale;
 use crate::trial_outcome::{MetricSpec, TrialOutcome};
 use longhaul_core::units::Span;
-use longhaul_external::{PolicyConnection, ReplyError};
+use longhaul_external_policies::{PolicyConnection, ReplyError};
 use longhaul_matrix::DelayMatrix;
 use longhaul_policies::placement::ProblemError;
 use longhaul_sim::RandomStreams;

@@ -13,6 +13,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
 
+use longhaul_agent_client::Login;
 use longhaul_core::child::Child;
 use longhaul_core::host_info::monotonic_ns;
 use longhaul_core::log::OrLog;
@@ -22,7 +23,6 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_dataplane::proxy::{ask_instances, ask_traffic};
 use longhaul_dataplane::remote::confined_folder::{self, AtomicFile, FileEntry};
 use longhaul_dataplane::remote::{HostedState, chunked_transfer};
-use longhaul_sessions::Login;
 use longhaul_testbed::effective_tcp::EffectiveTcpSettings;
 
 /// Number of times that a node's clock is sampled. The sample with the shortest round trip is used.

@@ -16,11 +16,11 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use longhaul_agent_client::{BackgroundLogin, Login, StderrTail};
 use longhaul_core::child::{Child, Start};
 use longhaul_core::log::OrLog;
 use longhaul_core::remedy;
 use longhaul_core::sanitize::short;
-use longhaul_sessions::{BackgroundLogin, Login, StderrTail};
 use longhaul_testbed::port::LaunchCommand;
 
 /// Maximum length of the line with which a program reports that it is ready.

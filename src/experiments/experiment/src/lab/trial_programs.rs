@@ -71,7 +71,7 @@ impl TrialPrograms {
             .filter_map(TrialProcess::local_pid)
             .collect();
         self.proxies.clear();
-        longhaul_external::policy_process::end_started_by(&pids);
+        longhaul_external_policies::policy_process::end_started_by(&pids);
     }
 
     /// Starts a proxy on the next node that has none yet.

@@ -15,7 +15,7 @@ use super::traffic_counters::ServiceTraffic;
 use super::upstream::UpstreamInstance;
 use crate::serving::Clock;
 use longhaul_core::units::{Moment, Rtt, Span};
-use longhaul_external::live_balancer::LiveBalancer;
+use longhaul_external_policies::live_balancer::LiveBalancer;
 use longhaul_policies::balance::{
     Balancer, Completion, InstanceId, Outcome, Questions, RequestId, Setting, build,
 };

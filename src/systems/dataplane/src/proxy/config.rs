@@ -19,7 +19,7 @@ use crate::workload::SERVICE_HEADER;
 use longhaul_core::sanitize::{OneLine, excerpt};
 use longhaul_core::units::{Span, UnitError};
 use longhaul_core::yaml::{self, Located, YamlLocation};
-use longhaul_external::live_balancer::{LiveBalancerConfig, TimeScaling};
+use longhaul_external_policies::live_balancer::{LiveBalancerConfig, TimeScaling};
 use longhaul_policies::balance::{Policy, Qos, find, policies};
 use longhaul_policies::parameters::{Given, Parameters};
 

@@ -171,7 +171,7 @@ pub fn run(
     });
     // Dropping the tasks drops the balancers, which tells their external programs to exit.
     drop(runtime);
-    longhaul_external::live_balancer::finish();
+    longhaul_external_policies::live_balancer::finish();
     ended
 }
 

@@ -139,7 +139,7 @@ fn run_program(folder: &Path, mut command: Command) -> anyhow::Result<ExitCode> 
     let status = child
         .wait()
         .context("cannot wait for the program to exit")?;
-    longhaul_external::policy_process::end_started_by(&[child.id()]);
+    longhaul_external_policies::policy_process::end_started_by(&[child.id()]);
     Ok(status
         .code()
         .and_then(|code| u8::try_from(code).ok())

@@ -8,7 +8,7 @@ use longhaul_core::child::Start;
 use longhaul_core::message::{Message, Role};
 
 use super::{CiError, JobFrontend, SystemUnderTest};
-use longhaul_containers::{
+use longhaul_compose::{
     Adoption, ComposeCli, ComposeSelector, FailedRun, JobSettings, JobSocket, ProjectReadiness,
     ProjectSnapshot, RepeatedRun, ServiceRuns,
 };

@@ -47,9 +47,9 @@ pub enum CiError {
     #[error("{first}{}, and --require-traffic is set", more_times(*.others))]
     NoTraffic { first: String, others: usize },
     #[error(transparent)]
-    RepeatedRun(longhaul_containers::RepeatedRun),
+    RepeatedRun(longhaul_compose::RepeatedRun),
     #[error(transparent)]
-    FailedRun(longhaul_containers::FailedRun),
+    FailedRun(longhaul_compose::FailedRun),
     #[error("cannot take the compose project down: {0}")]
     Down(TestbedError),
     #[error("some of the project's network delays could not be removed")]

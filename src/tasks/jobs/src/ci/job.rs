@@ -16,7 +16,7 @@ use super::error::command_line;
 use super::results::{JobResults, StepRecord, TestRun};
 use super::timeline::TimelineCursor;
 use super::{CiError, JobFrontend, SystemUnderTest};
-use longhaul_containers::ProjectReadiness;
+use longhaul_compose::ProjectReadiness;
 use longhaul_core::child::{Child, Start};
 use longhaul_core::message::Message;
 use longhaul_measure::{Tolerance, Verdict};

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use super::{CiError, JobFrontend, SystemUnderTest};
-use longhaul_containers::ProjectReadiness;
+use longhaul_compose::ProjectReadiness;
 use longhaul_core::remedy;
 use longhaul_netns::{Lab, LabHealthChecker, LabProblem, program_control};
 use longhaul_testbed::TestbedError;

@@ -25,7 +25,7 @@ pub use self::preparation::{assign_regions, check_program};
 pub use self::results::{JobResults, remove_earlier};
 pub use self::sudo::lost_environment;
 
-use longhaul_containers::{ProjectReadiness, RepeatedRun};
+use longhaul_compose::{ProjectReadiness, RepeatedRun};
 use longhaul_core::message::Message;
 use longhaul_matrix::DelayMatrix;
 use longhaul_testbed::port::{ConnectedTestbed, MonitorEvent, UnresolvedDelays};
@@ -93,7 +93,7 @@ pub trait SystemUnderTest {
     }
 
     /// Returns the test's last `compose run`, if that failed.
-    fn failed_run(&self) -> Option<longhaul_containers::FailedRun> {
+    fn failed_run(&self) -> Option<longhaul_compose::FailedRun> {
         None
     }
 

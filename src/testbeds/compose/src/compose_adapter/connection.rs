@@ -4,9 +4,9 @@ use super::ComposeSelector;
 use crate::compose;
 use crate::control::Client;
 use crate::project_nodes::ProjectNodes;
+use longhaul_agent_client::delay_record::DelayRecord;
+use longhaul_agent_client::{RemoteShell, sweep_hosts};
 use longhaul_network::intended::LookupNode;
-use longhaul_sessions::delay_record::DelayRecord;
-use longhaul_sessions::{RemoteShell, sweep_hosts};
 use longhaul_testbed::port::{
     CleanupReport, ConnectPurpose, ConnectedTestbed, OperationReport, TestbedSelection,
 };

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::ComposeAdapter;
 use crate::control::Client;
+use longhaul_agent_client::follower::{self, WatchTarget};
 use longhaul_network::intended::find_region;
-use longhaul_sessions::follower::{self, WatchTarget};
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::{UnresolvedDelays, is_positional, mismatch};
 

@@ -13,10 +13,10 @@ use super::{
 };
 use longhaul_agent::line_io::{InputLine, MAX_LINE, read_line, write_json};
 use longhaul_agent::protocol::Request;
+use longhaul_agent_client::{HostTestbed, RemoteShell};
 use longhaul_core::log::OrLog;
 use longhaul_core::program::version;
 use longhaul_core::topology::{Node, NodeIndex};
-use longhaul_sessions::{HostTestbed, RemoteShell};
 use longhaul_testbed::{Testbed, TestbedError};
 
 /// Maximum number of clients accepted at a time, so that a flood cannot stall the holder.

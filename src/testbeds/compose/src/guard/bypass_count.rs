@@ -9,7 +9,7 @@ use super::bridge_ports::BridgePorts;
 use super::bypass_detection::{BridgeEndpoint, BypassCause, UndelayedTraffic, judge};
 use crate::run_tracker::gap;
 use crate::start_gate;
-use longhaul_sessions::inventory::Engine;
+use longhaul_agent_client::inventory::Engine;
 use longhaul_tc::bridge_table::MAX_FLOWS;
 use longhaul_tc::held_packet::{BridgePortIndex, FlowKey};
 use longhaul_testbed::port::MonitorEvent;

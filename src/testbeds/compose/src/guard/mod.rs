@@ -20,10 +20,10 @@ use self::bypass_detection::{
 use super::compose::ProjectNode;
 use super::project_nodes::ProjectNodes;
 use super::{Adoption, compose};
+use longhaul_agent_client::engine::inspect::{Container, PROJECT};
+use longhaul_agent_client::engine::{engine_cli, procfs};
+use longhaul_agent_client::inventory::Engine;
 use longhaul_core::topology::NodeIndex;
-use longhaul_sessions::engine::inspect::{Container, PROJECT};
-use longhaul_sessions::engine::{engine_cli, procfs};
-use longhaul_sessions::inventory::Engine;
 use longhaul_tc::bridge_table::{NftSets, NftTable};
 use longhaul_tc::held_packet::HeldPacket;
 use longhaul_tc::held_packet::{BridgePortIndex, FlowKey};

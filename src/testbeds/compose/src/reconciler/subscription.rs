@@ -5,7 +5,7 @@ use crate::events::{ContainerAction, EventStreams};
 use crate::run_tracker::is_relevant;
 use crate::start_gate::StartGate;
 use crate::{Adoption, compose};
-use longhaul_sessions::engine::engine_cli::ContainerFilter;
+use longhaul_agent_client::engine::engine_cli::ContainerFilter;
 use longhaul_testbed::TestbedError;
 
 pub(super) fn subscribe(

@@ -181,7 +181,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::compose::Labels;
-    use longhaul_sessions::engine::inspect::PROJECT;
+    use longhaul_agent_client::engine::inspect::PROJECT;
 
     fn start(runs: &ServiceRuns, project: &str, folder: &str, service: &str) {
         let labels: Labels = [(PROJECT, project), (FOLDER, folder), (SERVICE, service)]

@@ -4,9 +4,9 @@ use serde_json::Value;
 
 use super::ssh_arguments::SshArguments;
 use super::{AnsibleError, string};
+use longhaul_agent_client::inventory::{Host, SshTarget};
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::topology::NodeName;
-use longhaul_sessions::inventory::{Host, SshTarget};
 
 /// The names of a setting, by falling precedence: its variables, then its configuration key, then
 /// the key of Ansible 2.10.

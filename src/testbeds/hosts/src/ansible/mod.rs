@@ -14,9 +14,9 @@ use std::{fs, io};
 use serde_json::Value;
 
 use connection::HostSettings;
+use longhaul_agent_client::inventory::{Inventory, NameListError};
 use longhaul_core::child::bounded_command::{self, StdinSource};
 use longhaul_core::sanitize::excerpt;
-use longhaul_sessions::inventory::{Inventory, NameListError};
 
 /// Timeout for one of Ansible's programs, which may query a cloud.
 const TIMEOUT: Duration = Duration::from_secs(300);

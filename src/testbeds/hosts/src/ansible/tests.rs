@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use super::AnsibleError;
 use super::ssh_arguments::split_words;
+use longhaul_agent_client::inventory::Inventory;
 use longhaul_core::shell_quoting::always_quoted;
-use longhaul_sessions::inventory::Inventory;
 
 /// Converts the hosts `web1`, which has these variables, and `db1`.
 fn convert(variables: &Value, config: &str) -> Result<Inventory, AnsibleError> {

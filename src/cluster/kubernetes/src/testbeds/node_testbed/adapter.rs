@@ -17,9 +17,9 @@ use crate::testbeds::{
     NODE_DELAYS_TOKEN, NewNodeTracker, NodeMap, UndelayedNode, pod_delays_objects,
 };
 use longhaul_agent::protocol::ReplayRequest;
+use longhaul_agent_client::HostTestbed;
 use longhaul_core::topology::{self, NodeName};
 use longhaul_network::intended::{Regions, RuleChange};
-use longhaul_sessions::HostTestbed;
 use longhaul_shaping::{PacketSelector, ProtocolPorts, Row};
 use longhaul_testbed::port::{
     AdapterStatus, DelayHolder, MonitorEvent, OperationReport, ReplayStorage, RuleEditOutcome,
@@ -236,7 +236,7 @@ impl TestbedAdapter for NodeTestbedAdapter {
         let updated = self
             .lookup
             .update(&self.selection, interval, &mut self.nodes);
-        longhaul_sessions::follow_pods(&mut **testbed, hosts(&self.nodes)?)?;
+        longhaul_agent_client::follow_pods(&mut **testbed, hosts(&self.nodes)?)?;
         updated
     }
 

@@ -7,10 +7,10 @@ use super::super::target_ports::{all_port_mappings, missed_services};
 use super::super::{pod_cleanup, pod_delays_objects};
 use super::{NodeSelection, hosts, without_testbed};
 use crate::DELAYS_KIND;
+use longhaul_agent_client::needs_earlier_form;
 use longhaul_core::topology::NodeName;
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_rescheduler::moves;
-use longhaul_sessions::needs_earlier_form;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::{
     CleanupReport, ConnectPurpose, ConnectedTestbed, DelayExpiry, OperationReport,

@@ -7,11 +7,11 @@ use std::collections::VecDeque;
 
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Moment, Rtt, Span};
-use longhaul_external::balancing_protocol::{
+use longhaul_external_policies::balancing_protocol::{
     self as lines, CompletionStats, InstanceChanges, QueryKind,
 };
-use longhaul_external::common_messages::parameters;
-use longhaul_external::{PolicyConnection, ReplyError};
+use longhaul_external_policies::common_messages::parameters;
+use longhaul_external_policies::{PolicyConnection, ReplyError};
 use longhaul_policies::balance::{Completion, InstanceId, Qos, RequestId, Shares};
 use longhaul_sim::EventQueue;
 

@@ -7,11 +7,11 @@ use std::collections::VecDeque;
 
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Moment, Span};
-use longhaul_external::chains_protocol::{
+use longhaul_external_policies::chains_protocol::{
     self as lines, InstanceProperties, QueryKind, TrialConfig,
 };
-use longhaul_external::common_messages::parameters;
-use longhaul_external::{PolicyConnection, ReplyError};
+use longhaul_external_policies::common_messages::parameters;
+use longhaul_external_policies::{PolicyConnection, ReplyError};
 use longhaul_policies::chains::{Central, Place, Sidecars, Solver};
 
 use super::super::ChainsScenario;

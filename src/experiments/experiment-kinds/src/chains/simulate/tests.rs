@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use longhaul_external::{PolicyConnection, ReplyError};
+use longhaul_external_policies::{PolicyConnection, ReplyError};
 use serde_json::{Value, json};
 
 use longhaul_experiment::kind_traits::{SimulationResult, TrialClockReading, TrialError};

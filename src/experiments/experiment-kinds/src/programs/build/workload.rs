@@ -8,7 +8,7 @@ use crate::shared_plan_fields::{MAX_DURATION, bounded};
 use longhaul_core::units::Span;
 use longhaul_core::yaml::Located;
 use longhaul_experiment::plan::{LocatedPlanError, Topology, out_of_range};
-use longhaul_external::workload::{DataType, WorkloadSettings};
+use longhaul_external_policies::workload::{DataType, WorkloadSettings};
 
 const DEFAULT_INTERVAL: Span = Span::from_millis(200);
 const DEFAULT_TIMEOUT: Span = Span::from_secs(1);

@@ -7,7 +7,7 @@ use super::running_program::RunningProgram;
 use crate::programs::node_command::nodes;
 use longhaul_core::topology::NodeIndex;
 use longhaul_experiment::lab::lab_trial::LabTrial;
-use longhaul_external::workload::{COMMAND, DriverConfig};
+use longhaul_external_policies::workload::{COMMAND, DriverConfig};
 use longhaul_netns::program::RESULTS;
 
 impl TrialProcesses<'_> {

@@ -11,7 +11,9 @@ use anyhow::Context;
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::execute::with_program;
 use longhaul_experiment::kind_traits::Trial;
-use longhaul_external::placement_protocol::{ProgramPlacer, QueryContext, ReschedulingTrigger};
+use longhaul_external_policies::placement_protocol::{
+    ProgramPlacer, QueryContext, ReschedulingTrigger,
+};
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_kubernetes::workloads::measured_delays;
 use longhaul_policies::placement::NO_DEADLINE;

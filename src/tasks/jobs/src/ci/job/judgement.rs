@@ -2,7 +2,7 @@
 
 use super::Job;
 use crate::ci::CiError;
-use longhaul_containers::is_compose;
+use longhaul_compose::is_compose;
 use longhaul_core::message::Message;
 use longhaul_testbed::evidence::EffectUnit;
 
