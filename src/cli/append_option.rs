@@ -6,6 +6,7 @@ use std::time::SystemTime;
 use clap::Args;
 
 use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_watch::{PathSample, TraceRecorder};
 
 #[derive(Debug, Clone, Args)]
@@ -41,7 +42,7 @@ impl Recorder {
         if !hosts.is_empty()
             && let Err(unwritten) = self.record(SystemTime::now(), || PathSample::gaps(hosts))
         {
-            output::eprint_events([format!("warning: {unwritten}")]);
+            output::eprint_events([Message::warning(unwritten)]);
         }
         error
     }

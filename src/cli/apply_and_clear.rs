@@ -4,6 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::SystemTime;
 
+use anyhow::Context;
 use clap::Args;
 use serde_json::json;
 
@@ -17,7 +18,7 @@ use super::shared_args::{MatrixInputArgs, NodeBackendArgs};
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_console::output;
 use longhaul_core::formats;
-use longhaul_core::message::{Message, labelled};
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeName;
 use longhaul_jobs::supervision::SignalQueue;
 use longhaul_matrix::DelayMatrix;
@@ -92,8 +93,10 @@ impl ApplyArgs {
 
         let names = delays.table.matrix().names();
         leave_out_new_nodes(selection, names, &delays.place, purpose)?;
-        let missed = selection.missed_traffic(&delays.table);
-        output::eprint(missed.into_iter().map(Message::warning));
+        if let Some(cluster) = selection.cluster() {
+            let missed = cluster.missed_traffic(&delays.table);
+            output::eprint(missed.into_iter().map(Message::warning));
+        }
         Ok(delays)
     }
 }
@@ -136,14 +139,19 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     if let Some(stay) = args.stay.time().filter(|_| !args.dry_run) {
         if args.objects.objects {
             note_ignored(&delays.table, None);
-            let objects = selection.objects(&delays, args.objects.expiry(stay))?;
+            let cluster = selection.cluster().context("--objects needs --kube")?;
+            let objects = cluster.objects(&delays, args.objects.expiry(stay))?;
             return printed_objects::print(&objects, out);
         }
         let is_cluster = args.target.kube().is_given();
         let changes = is_cluster
             .then(|| changes_by(&*selection, Some(&delays)))
             .flatten();
-        if let Some(report) = selection.declare(&delays, stay)? {
+        if let Some(declaration) = selection
+            .cluster()
+            .and_then(|cluster| cluster.declaration())
+        {
+            let report = declaration.declare(&delays, stay)?;
             output::eprint(changes.iter().flat_map(|changes| changes.notes(false)));
             json.write(|| to_json(formats::APPLY, json!({ "changes": changes })))?;
             note_ignored(&delays.table, None);
@@ -261,9 +269,9 @@ pub(super) fn claim(
             format!(", but not those of its further members {names}")
         });
     Ok(replaces.then(|| {
-        MonitorEvent::Note(format!(
-            "note: this replaces the existing delays of {testbed}{others}"
-        ))
+        MonitorEvent::Note(Message::note(format!(
+            "this replaces the existing delays of {testbed}{others}"
+        )))
     }))
 }
 
@@ -285,14 +293,13 @@ pub(super) fn notes(testbed: &ConnectedTestbed, intended: &IntendedNetwork) -> V
     let mut lines = Vec::from_iter(
         intended
             .beyond_delay()
-            .map(|beyond| format!("other impairments: {beyond}")),
+            .map(|beyond| Message::result(format!("other impairments: {beyond}"))),
     );
-    lines.extend(intended.notes());
+    lines.extend(intended.note_messages());
     lines.extend(queue_note(intended));
     lines.extend(testbed.notes(&intended.to_rows(testbed.nodes())));
-    labelled(lines)
-        .chain(testbed.left_alone().map(Message::detail))
-        .collect()
+    lines.extend(testbed.left_alone());
+    lines
 }
 
 /// Prints a note for each part of the input that has no effect on this testbed. Such parts are not
@@ -328,7 +335,11 @@ pub(super) fn leave_out_new_nodes(
     source: &str,
     purpose: ConnectPurpose,
 ) -> anyhow::Result<()> {
-    let names = selection.leave_out_new_nodes(in_file, purpose)?;
+    let Some(cluster) = selection.cluster() else {
+        return Ok(());
+    };
+
+    let names = cluster.leave_out_new_nodes(in_file, purpose)?;
     if !names.is_empty() {
         output::eprint([Message::warning(format!(
             "these nodes get no delays, as {source} does not cover them: {}; add them to it, or \

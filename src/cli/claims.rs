@@ -11,6 +11,7 @@ use anyhow::{Context, ensure};
 use clap::Args;
 
 use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::remedy;
 use longhaul_core::storage;
 use longhaul_experiment::claims_page::{JudgedRun, MARK, page_with_intro};
@@ -67,20 +68,20 @@ pub(super) fn run(args: &ClaimsArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         let run = run.display();
         output::print(
             out,
-            [format!(
-                "note: no plan next to {} matches {run}: the plan was edited or overridden, or the \
+            [Message::note(format!(
+                "no plan next to {} matches {run}: the plan was edited or overridden, or the \
              run is incomplete; run the plan again",
                 file.display()
-            )],
+            ))],
         )?;
     }
     output::print(
         out,
-        [format!(
+        [Message::result(format!(
             "{}: summarised the claims of {} runs",
             file.display(),
             runs.len()
-        )],
+        ))],
     )?;
     Ok(ExitCode::SUCCESS)
 }

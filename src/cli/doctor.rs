@@ -13,7 +13,7 @@ use super::output_formatting::json_instead;
 use super::terminal::{self, hanging};
 use longhaul_console::output;
 use longhaul_core::formats;
-use longhaul_core::message::{Message, labelled};
+use longhaul_core::message::{Message, texts};
 use longhaul_jobs::wrap::Reach;
 use longhaul_netns::LabFeatures;
 use longhaul_shaping::{Backend, BackendChoice, CapabilityStatus, KernelCapabilities, choose};
@@ -148,7 +148,7 @@ fn overview(
     ];
     let mut messages =
         Vec::from(rows.map(|(name, state)| Message::result(hanging(name, state, 14, columns))));
-    messages.extend(labelled(reach.and_then(Reach::warning)));
+    messages.extend(reach.and_then(Reach::warning));
     messages
 }
 
@@ -172,7 +172,7 @@ fn describe(
         .into_iter()
         .flat_map(feature_lines)
         .chain(reach.map(reach_line))
-        .chain(reach.and_then(Reach::warning));
+        .chain(texts(reach.and_then(Reach::warning)));
     for line in lines {
         text.push_str(&(hanging("", &line, 0, columns) + "\n"));
     }

@@ -10,7 +10,7 @@ use super::output_formatting::{self, json_instead};
 use longhaul_agent_client::checkup::{self, HostCheckup};
 use longhaul_console::output;
 use longhaul_core::formats;
-use longhaul_core::message::{Message, labelled};
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::OneLine;
 use longhaul_experiment::plural::counted;
 use longhaul_hosts::InventorySelection;
@@ -43,7 +43,7 @@ pub(super) fn run(
     let hosts = counted(checkup.hosts.len(), "host");
     let failed: usize = problems.values().map(Vec::len).sum();
     let mut messages = vec![Message::result(table(&checkup.hosts))];
-    messages.extend(labelled(checkup.warnings.clone()));
+    messages.extend(checkup.warnings.clone());
     for (problem, names) in problems {
         messages.push(Message::failure(format!(
             "{}: {}",

@@ -7,8 +7,8 @@ use std::time::Duration;
 use clap::Args;
 
 use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::message::Role;
-use longhaul_core::message::{Message, labelled};
 use longhaul_core::program::time;
 use longhaul_core::units::Span;
 use longhaul_jobs::supervision::SignalQueue;
@@ -62,7 +62,7 @@ impl DelayHoldOutcome {
 
 /// Prints a report. Returns `true` if the reported operation succeeded.
 pub(super) fn print(report: &OperationReport, out: &mut dyn Write) -> anyhow::Result<bool> {
-    let mut messages: Vec<_> = labelled(report.lines.clone()).collect();
+    let mut messages = report.lines.clone();
     if report.is_success
         && let Some(last) = messages
             .iter_mut()
@@ -78,7 +78,7 @@ pub(super) fn print(report: &OperationReport, out: &mut dyn Write) -> anyhow::Re
 pub(super) fn print_events(events: impl IntoIterator<Item = MonitorEvent>) {
     output::eprint_events(events.into_iter().map(|event| match event {
         MonitorEvent::Gap(gap) => Message::warning(gap),
-        MonitorEvent::Note(line) => line.into(),
+        MonitorEvent::Note(note) => note,
         MonitorEvent::BlindSpot(note) => Message::note(note),
     }));
 }

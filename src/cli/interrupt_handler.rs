@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::signal_handler::{EndEarly, FirstSignalSlot};
 use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_jobs::supervision::SignalQueue;
 use longhaul_testbed::port::TestbedConnector;
 
@@ -30,9 +31,9 @@ impl InterruptHandler {
         let run = Arc::new(AtomicU64::default());
         let current = Arc::clone(&run);
         let signal = SignalQueue::take()?.end_early(move || {
-            output::eprint([
+            output::eprint([Message::result(
                 "\ninterrupted: reporting the partial results; press Ctrl-C again to exit at once",
-            ]);
+            )]);
             // Use a separate thread, as connecting to hosts takes time.
             thread::spawn(move || finish_measurements(&current, &connect));
         })?;

@@ -14,6 +14,7 @@ use super::lab_programs::{self, ProgramsArgs};
 use super::output_formatting::{self, json_instead};
 use longhaul_console::output;
 use longhaul_core::formats;
+use longhaul_core::message::Message;
 use longhaul_netns::{Lab, LabInfo};
 use longhaul_testbed::enclosing_job;
 
@@ -221,7 +222,7 @@ fn down(args: &DownArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     for name in names {
         output::eprint(longhaul_netns::final_lateness_note(&name));
         Lab::connect(&name)?.stop()?;
-        output::print(out, [format!("lab `{name}` is down")])?;
+        output::print(out, [Message::result(format!("lab `{name}` is down"))])?;
     }
     Ok(ExitCode::SUCCESS)
 }

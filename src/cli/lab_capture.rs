@@ -13,6 +13,7 @@ use clap::Args;
 use super::hold::parse_stay;
 use super::shell_completion;
 use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::remedy;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage;
@@ -69,7 +70,10 @@ pub(super) fn run(args: &CaptureArgs) -> anyhow::Result<ExitCode> {
     let mut count = 0;
     let mut copy = || -> io::Result<u64> {
         out.write_all(FILE_HEADER).and_then(|()| out.flush())?;
-        output::eprint([format!("capturing on {}; press Ctrl-C to stop", args.node)]);
+        output::eprint([Message::result(format!(
+            "capturing on {}; press Ctrl-C to stop",
+            args.node
+        ))]);
         while count < limit
             && !lab_end.is_finished()
             && deadline.is_none_or(|deadline| Instant::now() < deadline)
@@ -85,11 +89,11 @@ pub(super) fn run(args: &CaptureArgs) -> anyhow::Result<ExitCode> {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(ExitCode::SUCCESS),
         result => result.context("the capture failed")?,
     };
-    output::eprint([format!("captured packets: {count}")]);
+    output::eprint([Message::result(format!("captured packets: {count}"))]);
     if missed > 0 {
-        output::eprint([format!(
+        output::eprint([Message::failure(format!(
             "FAIL: {missed} more are missing, as they came faster than they could be written"
-        )]);
+        ))]);
     }
     Ok(ExitCode::from(u8::from(missed > 0)))
 }

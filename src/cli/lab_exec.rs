@@ -10,6 +10,7 @@ use clap::Args;
 
 use super::shell_completion;
 use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::remedy;
 use longhaul_netns::exec;
 
@@ -55,12 +56,12 @@ pub(super) fn run(args: &ExecArgs) -> anyhow::Result<ExitCode> {
     let status = match exec::run_attached(command, account, relay) {
         Ok(status) => status,
         Err(error) => {
-            output::eprint([format!(
-                "error: cannot run `{}` on node {}: {error}{}",
+            output::eprint([Message::error(format!(
+                "cannot run `{}` on node {}: {error}{}",
                 program.display(),
                 args.node,
                 remedy::for_program(program, &error)
-            )]);
+            ))]);
             // Follow shells and ssh: 127 if not found, 126 if not executable.
             let is_missing = error.kind() == ErrorKind::NotFound;
             return Ok(ExitCode::from(if is_missing { 127 } else { 126 }));

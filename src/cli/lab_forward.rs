@@ -92,7 +92,7 @@ fn announce(
                 )],
             )?;
         }
-        output::print(out, ["press Ctrl-C to stop"])?;
+        output::print(out, [Message::result("press Ctrl-C to stop")])?;
     }
     Ok(out.flush()?)
 }

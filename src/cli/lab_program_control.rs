@@ -9,6 +9,7 @@ use clap::{Args, Subcommand};
 use super::shell_completion;
 use super::testbed_selection::is_in_compose_job;
 use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_netns::program_control;
 use longhaul_netns::program_control::ProgramAction;
 
@@ -100,7 +101,11 @@ pub(super) fn run(
     let nodes = program_control::act(&mut lab, control, &args.program, on)?;
     output::print(
         out,
-        [format!("{done} `{}` on {}", args.program, nodes.join(", "))],
+        [Message::result(format!(
+            "{done} `{}` on {}",
+            args.program,
+            nodes.join(", ")
+        ))],
     )?;
     Ok(ExitCode::SUCCESS)
 }

@@ -76,7 +76,7 @@ pub(super) fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
         run_here(args, &results, args.timeout)
     };
     if !output_directory::is_empty(&results)? {
-        output::eprint([format!("files: {}", results.display())]);
+        output::eprint([Message::result(format!("files: {}", results.display()))]);
     } else if args.out.is_none() {
         // Remove the empty results folder, and its parent if that is empty too.
         let _ = results
@@ -101,7 +101,7 @@ fn run_virtual(args: &RunArgs, results: &Path) -> anyhow::Result<ExitCode> {
     };
     copy_tree(&finished.out(), results)?;
     copy_tree(&finished.changed(), &results.join(CHANGED))?;
-    output::eprint([time_line(&finished, args.seed)]);
+    output::eprint([Message::result(time_line(&finished, args.seed))]);
     Ok(ExitCode::from(finished.code))
 }
 
@@ -176,10 +176,14 @@ fn run_command(
         CommandOutcome::Exited(_) => {}
         CommandOutcome::NotStarted(error) => {
             let remedy = longhaul_core::remedy::for_program(program.to_string().as_ref(), error);
-            output::eprint([format!("error: cannot run `{program}`: {error}{remedy}")]);
+            output::eprint([Message::error(format!(
+                "cannot run `{program}`: {error}{remedy}"
+            ))]);
         }
         CommandOutcome::TimedOut(timeout) => {
-            output::eprint([format!("error: `{program}` timed out after {timeout}")]);
+            output::eprint([Message::error(format!(
+                "`{program}` timed out after {timeout}"
+            ))]);
         }
     }
     Ok(outcome.exit_code())

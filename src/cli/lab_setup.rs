@@ -7,7 +7,7 @@ use super::shared_args::{DelayLineArgs, MatrixInputArgs, NodeBackendArgs};
 use longhaul_agent::awake;
 use longhaul_agent::entry_points::lab_environment;
 use longhaul_console::output;
-use longhaul_core::message::{Message, Role, labelled};
+use longhaul_core::message::{Message, Role};
 use longhaul_experiment_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_netns::{HostNetworkAccess, Lab, LabOptions};
 use longhaul_network::intended::{IntendedNetwork, Mtu, NameScope};
@@ -96,24 +96,25 @@ pub(super) fn bring_up(
     );
 
     let mut notes = Vec::from_iter(nesting);
-    notes.extend(intended.notes());
+    notes.extend(intended.note_messages());
     notes.extend(queue_note(intended));
     notes.extend(longhaul_netns::name_notes());
     if wants_awake && !keep_awake {
-        notes.push(
-            "note: the CPUs are not kept awake, because busy-waiting would use up the cgroup's \
-             CPU quota"
-                .to_owned(),
-        );
+        notes.push(Message::note(
+            "the CPUs are not kept awake, because busy-waiting would use up the cgroup's \
+             CPU quota",
+        ));
     }
     if args.outside {
-        notes.push("note: packets between a node and the outside are not delayed".to_owned());
+        notes.push(Message::note(
+            "packets between a node and the outside are not delayed",
+        ));
         notes.extend(lab.uplink_warning());
     }
     if has_no_resolver {
-        notes.push("note: this machine has only loopback or IPv6 name servers, so nodes can reach outside addresses but cannot resolve names".to_owned());
+        notes.push(Message::note("this machine has only loopback or IPv6 name servers, so nodes can reach outside addresses but cannot resolve names"));
     }
-    messages.extend(labelled(notes));
+    messages.extend(notes);
 
     if let Some(programs) = programs {
         let logs = lab_programs::start(&programs, name, files)?;
@@ -127,8 +128,8 @@ pub(super) fn bring_up(
             "the lab's programs have started; their logs are in {} (see `longhaul lab programs`)",
             logs.display()
         )));
-        messages.extend(labelled(programs.notes));
-        messages.extend(labelled(lab.loopback_warnings()?));
+        messages.extend(programs.notes);
+        messages.extend(lab.loopback_warnings()?);
     }
     Ok((lab, outcome, messages))
 }

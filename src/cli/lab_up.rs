@@ -15,7 +15,7 @@ use super::json_option::JsonOutputArgs;
 use super::lab_setup::{LabSetupArgs, bring_up};
 use longhaul_console::output;
 use longhaul_core::formats;
-use longhaul_core::message::{Message, texts};
+use longhaul_core::message::{Message, results, texts};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_experiment_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_jobs::supervision::SignalQueue;
@@ -184,7 +184,10 @@ fn report(
             }),
         ) + "\n"
     })? {
-        output::print(out, health_checker.faults().iter().map(ToString::to_string))?;
+        output::print(
+            out,
+            results(health_checker.faults().iter().map(ToString::to_string)),
+        )?;
         output::print(out, health_checker.blind_spot().map(Message::note))?;
         output::print(out, health_checker.polling_note())?;
         output::print(
@@ -195,14 +198,14 @@ fn report(
                 .map(Message::warning),
         )?;
         for finding in findings {
-            output::print(out, [format!("FAIL: {finding}")])?;
+            output::print(out, [Message::failure(format!("FAIL: {finding}"))])?;
         }
         if findings.is_empty() {
             output::print(
                 out,
-                [format!(
+                [Message::result(format!(
                     "the delays of lab `{name}` stayed in place throughout, and no server crashed"
-                )],
+                ))],
             )?;
         }
     }

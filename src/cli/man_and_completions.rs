@@ -12,6 +12,7 @@ use clap_mangen::roff::{Roff, roman};
 
 use super::{help, shell_completion};
 use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::remedy;
 
 /// Print a shell completion script.
@@ -58,7 +59,10 @@ pub(super) fn run_man(args: &ManArgs, out: &mut dyn Write) -> anyhow::Result<Exi
         .with_context(|| format!("cannot write man pages to {}", args.folder.display()))?;
     output::print(
         out,
-        [format!("wrote man pages to {}", args.folder.display())],
+        [Message::result(format!(
+            "wrote man pages to {}",
+            args.folder.display()
+        ))],
     )?;
     Ok(ExitCode::SUCCESS)
 }

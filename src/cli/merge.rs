@@ -48,11 +48,11 @@ pub(super) fn run(args: &MergeArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     let answer = report(&summary, &args.output, out)?;
     output::print(
         out,
-        [format!(
+        [Message::result(format!(
             "{} merged into {}",
             counted(args.runs.len(), "run"),
             args.output.display()
-        )],
+        ))],
     )?;
     output::print(out, answer)?;
     if summary.missing.is_empty() {

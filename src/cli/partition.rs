@@ -17,7 +17,7 @@ use super::testbed_selection::TestbedSelectionArgs;
 use super::timed_change::{ChangeDurationArgs, change_notes, closing};
 use longhaul_console::output;
 use longhaul_core::formats;
-use longhaul_core::message::{Message, labelled};
+use longhaul_core::message::{Message, results};
 use longhaul_core::units::Span;
 use longhaul_netns::wrapper_lab::{CLIENT, SERVER, is_wrapper};
 use longhaul_network::intended::{Partition, RuleChange, Rules, TrafficSelector};
@@ -181,10 +181,13 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
         (cut, true) => format!("probes show that {cut} paths are cut"),
         _ => "applied, but packets can still cross it".to_owned(),
     };
-    let mut messages: Vec<_> = labelled(exceptions(&check).filter(|_| cuts_probes)).collect();
-    messages.extend(labelled(
-        check.leaks.iter().map(|leak| format!("FAIL: {leak}")),
-    ));
+    let mut messages: Vec<_> = exceptions(&check).filter(|_| cuts_probes).collect();
+    messages.extend(
+        check
+            .leaks
+            .iter()
+            .map(|leak| Message::failure(format!("FAIL: {leak}"))),
+    );
     messages.extend(change_notes(&mut testbed, &check.notes));
     messages.extend(closing(
         format!("partition {partition}{ports} on {testbed}: {summary}"),
@@ -209,13 +212,15 @@ fn with_option_hint(error: anyhow::Error, args: &PartitionArgs) -> anyhow::Error
 }
 
 /// Describes the paths that are not proven to be cut, with one line for each reason.
-fn exceptions(check: &PartitionCheck) -> impl Iterator<Item = String> {
-    let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
+fn exceptions(check: &PartitionCheck) -> impl Iterator<Item = Message> {
+    let mut groups: BTreeMap<Message, Vec<String>> = BTreeMap::new();
     for path in &check.paths {
         let heading = match &path.state {
             CutState::Cut => continue,
-            CutState::Crossed => "FAIL: probes still arrive (see `longhaul status`)".to_owned(),
-            CutState::NotProbed(reason) => format!("not probed ({reason})"),
+            CutState::Crossed => {
+                Message::failure("FAIL: probes still arrive (see `longhaul status`)")
+            }
+            CutState::NotProbed(reason) => Message::result(format!("not probed ({reason})")),
         };
         groups
             .entry(heading)
@@ -227,7 +232,7 @@ fn exceptions(check: &PartitionCheck) -> impl Iterator<Item = String> {
             let more = paths.split_off(SHOWN_PATHS).len();
             paths.push(format!("and {more} more"));
         }
-        format!("{heading}: {}", paths.join(", "))
+        Message::new(heading.role, format!("{heading}: {}", paths.join(", ")))
     })
 }
 
@@ -308,8 +313,12 @@ fn print_healed(
             "{testbed} has no partitions now{scope}"
         )));
     }
-    messages.extend(labelled(left));
-    messages.extend(labelled(leaks.iter().map(|leak| format!("FAIL: {leak}"))));
+    messages.extend(results(left));
+    messages.extend(
+        leaks
+            .iter()
+            .map(|leak| Message::failure(format!("FAIL: {leak}"))),
+    );
     messages.extend(notes.iter().map(Message::note));
     output::summarize(out, leaks.is_empty(), messages)?;
     Ok(code)

@@ -13,6 +13,7 @@ use super::paper_example::PaperExample;
 use super::shell_completion;
 
 use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::{OneLine, shown_path};
 use longhaul_core::storage;
 use longhaul_experiment::kind_traits::Trial;
@@ -156,7 +157,7 @@ fn check(args: &CheckArgs, out: &mut dyn Write) -> anyhow::Result<()> {
         }
         InputDigests::check_files(&plan).with_context(|| shown_path(path))?;
         let trials: Vec<Trial> = plan.trials().collect();
-        output::print(out, overview(&plan, &trials).lines())?;
+        output::print(out, overview(&plan, &trials))?;
     }
     Ok(())
 }
@@ -174,7 +175,9 @@ fn write_template(args: &NewArgs, out: &mut dyn Write) -> anyhow::Result<()> {
     let file = shown_path(file);
     Ok(output::print(
         out,
-        [format!("wrote {file}; run it with: longhaul run {file}")],
+        [Message::result(format!(
+            "wrote {file}; run it with: longhaul run {file}"
+        ))],
     )?)
 }
 
@@ -235,12 +238,12 @@ fn print_errors(loaded: Result<Plan, PlanError>) -> anyhow::Result<Plan> {
     let last = errors.pop().context("cannot read the plan")?;
     for error in errors {
         let message = longhaul_core::remedy::with_remedy(&error.to_string());
-        output::eprint([format!("error: {message}")]);
+        output::eprint([Message::error(message)]);
     }
     Err(last.into())
 }
 
-pub(super) fn overview(plan: &Plan, trials: &[Trial]) -> String {
+pub(super) fn overview(plan: &Plan, trials: &[Trial]) -> Vec<Message> {
     // Remove the line breaks that a long `question` has in the plan file.
     let question = plan
         .question
@@ -254,7 +257,7 @@ pub(super) fn overview(plan: &Plan, trials: &[Trial]) -> String {
         OneLine(question)
     );
     let Some(point) = plan.points.first() else {
-        return text;
+        return text.lines().map(Message::result).collect();
     };
     let mut line = |name: &str, value: &str| {
         // Writing to a `String` cannot fail.
@@ -334,18 +337,16 @@ pub(super) fn overview(plan: &Plan, trials: &[Trial]) -> String {
         counted(plan.repetitions as usize, "repetition"),
         plan.seed
     );
-    text + &notes(plan) + &note_lines(&plan.undecidable_claims())
+
+    let lines = text.lines().map(Message::result);
+    lines
+        .chain(as_notes(plan.notes()))
+        .chain(as_notes(plan.undecidable_claims()))
+        .collect()
 }
 
-/// Formats the notes on the plan's networks, one per line.
-pub(super) fn notes(plan: &Plan) -> String {
-    note_lines(&plan.notes())
-}
-
-pub(super) fn note_lines(notes: &[String]) -> String {
-    let mut text = String::new();
-    for note in notes {
-        let _ = writeln!(text, "note: {}", OneLine(note));
-    }
-    text
+pub(super) fn as_notes(remarks: Vec<String>) -> impl Iterator<Item = Message> {
+    remarks
+        .into_iter()
+        .map(|remark| Message::note(OneLine(remark)))
 }

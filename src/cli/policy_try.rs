@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use clap::{Args, Subcommand};
 use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::units::Span;
 use longhaul_external_policies::common_messages::parameters;
 use longhaul_external_policies::conversation_replay::{
@@ -83,11 +84,11 @@ pub(super) fn run(args: &PolicyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     if let Some(node) = first_dependent(&replay, &replayed, &args.program) {
         output::print(
             out,
-            [format!(
-                "warning: the answers for {node} depend on the queries for other nodes. In a lab, \
+            [Message::warning(format!(
+                "the answers for {node} depend on the queries for other nodes. In a lab, \
              each node runs its own copy of the program; keep separate state for each node, and \
              draw random numbers from the node's seed"
-            )],
+            ))],
         )?;
     }
     Ok(ExitCode::SUCCESS)

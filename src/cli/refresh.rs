@@ -97,8 +97,11 @@ fn refresh(args: &ApplyArgs) -> anyhow::Result<Refresh> {
     let delays = args.read_delays(&mut *selection, ConnectPurpose::Refresh)?;
 
     if let Some(stay) = stay
-        && let Some(outcome) = selection.refresh_declared(&delays, stay)?
+        && let Some(declaration) = selection
+            .cluster()
+            .and_then(|cluster| cluster.declaration())
     {
+        let outcome = declaration.refresh_declared(&delays, stay)?;
         note_ignored(&delays.table, None);
         return Ok(Refresh {
             outcome,

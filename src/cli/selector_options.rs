@@ -5,6 +5,7 @@ use clap::Args;
 
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_jobs::wrap::{PublishedPort, SavedSelection, named_services};
 use longhaul_network::intended::{PortFilter, TrafficSelector};
 use longhaul_shaping::{PortRange, ProtocolPorts, TransportProtocol};
@@ -67,22 +68,22 @@ impl SelectorOptions {
         }
         let mut services = only.iter().flatten();
         if self.only.is_empty() || !services.all(|service| selection.includes(*service)) {
-            output::eprint([format!(
-                "note: this affects only the servers that `wrap {options}` selects"
-            )]);
+            output::eprint([Message::note(format!(
+                "this affects only the servers that `wrap {options}` selects"
+            ))]);
         }
         Ok(())
     }
 
     /// Returns a warning if an option names a published port by its number outside.
-    pub(super) fn outer_port_warning(&self, published: PublishedPort) -> Option<String> {
+    pub(super) fn outer_port_warning(&self, published: PublishedPort) -> Option<Message> {
         let PublishedPort { local, port, .. } = published;
         let (option, _) = [("--only", &self.only), ("--except", &self.except)]
             .into_iter()
             .find(|(_, selectors)| has_port(selectors, local) && !has_port(selectors, port))?;
-        Some(format!(
-            "warning: the published port {local} is port {port} inside; use {option} {port}"
-        ))
+        Some(Message::warning(format!(
+            "the published port {local} is port {port} inside; use {option} {port}"
+        )))
     }
 }
 

@@ -22,7 +22,7 @@ use super::testbed_selection::TestbedSelectionArgs;
 use super::timed_change::{ChangeDurationArgs, change_notes, closing};
 use longhaul_console::output;
 use longhaul_core::formats;
-use longhaul_core::message::{Message, labelled};
+use longhaul_core::message::{Message, results};
 use longhaul_core::topology::Node;
 use longhaul_formats::{ReadOptions, read_bytes};
 use longhaul_netns::wrapper_lab::is_wrapper;
@@ -260,16 +260,19 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     lines.extend(override_lines::lines(&paths, nodes));
     lines.extend(limits);
     lines.extend(downlinks.iter().map(DownlinkOverride::line));
-    lines.extend(notes_on_paths(args, &paths, nodes));
+
+    let mut messages: Vec<_> = results(lines).collect();
+    messages.extend(notes_on_paths(args, &paths, nodes));
     if paths.is_empty() && args.to.is_some() && !args.clear {
-        lines.push(pending_note(&mut testbed).to_owned());
+        messages.push(Message::result(pending_note(&mut testbed)));
     } else if changes.is_empty() {
-        lines.push("note: this makes no difference to the network at present".to_owned());
+        messages.push(Message::note(
+            "this makes no difference to the network at present",
+        ));
     }
     if let [Some(removed), ..] = changes.lists() {
-        lines.push(format!("removed: {removed}"));
+        messages.push(Message::result(format!("removed: {removed}")));
     }
-    let mut messages: Vec<_> = labelled(lines).collect();
     messages.push(Message::detail(writes(operations)));
     messages.extend(closing(format!("set on {testbed}"), end, &args.duration));
     output::summarize(out, true, messages)?;
@@ -292,9 +295,9 @@ fn note_missing_effects(args: &SetArgs, outcome: &RuleEditOutcome) {
         .failed_ends()
         .filter(|_| args.repair || args.clear)
     {
-        output::eprint([format!(
-            "note: the links of `{end}` stay down until `longhaul set {end} --repair`"
-        )]);
+        output::eprint([Message::note(format!(
+            "the links of `{end}` stay down until `longhaul set {end} --repair`"
+        ))]);
     }
     if let Some(from) = &args.from
         && args.clear
@@ -302,9 +305,9 @@ fn note_missing_effects(args: &SetArgs, outcome: &RuleEditOutcome) {
         && keeps_reverse_changes(outcome)
     {
         let to = args.to.as_deref().unwrap_or("*");
-        output::eprint([format!(
-            "note: the other direction keeps its changes; to undo them, use `longhaul set '{to}' '{from}' --clear`"
-        )]);
+        output::eprint([Message::note(format!(
+            "the other direction keeps its changes; to undo them, use `longhaul set '{to}' '{from}' --clear`"
+        ))]);
     }
     if args.selectors.only.len() > 1 && args.options.has("rate") {
         output::eprint([Message::note(
@@ -355,7 +358,7 @@ fn has_loss(args: &SetArgs, outcome: &RuleEditOutcome) -> bool {
 }
 
 /// Returns notes on the queues and links that a new rate or delay meets.
-fn notes_on_paths(args: &SetArgs, paths: &[PathOverride], nodes: &[Node]) -> Vec<String> {
+fn notes_on_paths(args: &SetArgs, paths: &[PathOverride], nodes: &[Node]) -> Vec<Message> {
     let names: Vec<_> = nodes.iter().map(|node| node.name.clone()).collect();
     let [has_rate, has_delay] = ["rate", "delay"].map(|field| args.options.has(field));
     let mut found = Vec::new();

@@ -283,9 +283,9 @@ fn current_project() -> Option<String> {
     }
     let name = running_project();
     if let Some(name) = &name {
-        output::eprint([format!(
-            "note: no lab is running, so this command uses the Compose project `{name}`"
-        )]);
+        output::eprint([Message::note(format!(
+            "no lab is running, so this command uses the Compose project `{name}`"
+        ))]);
     }
     name
 }

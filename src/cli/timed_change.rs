@@ -76,7 +76,7 @@ pub(super) fn closing(line: String, end: ChangeEnd, args: &ChangeDurationArgs) -
 
 /// Returns a line for `status` if a change has outlasted its end. Agents that end the rules
 /// themselves report that too, without depending on this machine's clock.
-pub(super) fn overdue_line(rules: &Rules, statuses: &[NodeStatus]) -> Option<String> {
+pub(super) fn overdue_line(rules: &Rules, statuses: &[NodeStatus]) -> Option<Message> {
     if statuses
         .iter()
         .filter_map(|status| status.row.rules.as_ref())
@@ -87,10 +87,10 @@ pub(super) fn overdue_line(rules: &Rules, statuses: &[NodeStatus]) -> Option<Str
     let until = rules
         .next_expiry()
         .filter(|until| until.time() + OVERDUE < SystemTime::now())?;
-    Some(format!(
+    Some(Message::failure(format!(
         "FAIL: a change should have ended at {until}; if this machine's clock is right, use \
          `longhaul heal` or `longhaul set --clear`"
-    ))
+    )))
 }
 
 /// Labels the notes of a change. They are warnings if a host has missed it.

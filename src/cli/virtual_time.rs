@@ -193,7 +193,9 @@ pub(super) fn run(args: &KernelCommandArgs, out: &mut dyn Write) -> anyhow::Resu
     match &args.command {
         KernelCommand::Build { source } => {
             let announce = || {
-                output::eprint(["building the kernel takes 10 to 20 minutes of CPU time"]);
+                output::eprint([Message::result(
+                    "building the kernel takes 10 to 20 minutes of CPU time",
+                )]);
             };
             writeln!(
                 out,

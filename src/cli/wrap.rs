@@ -102,7 +102,7 @@ const MAX_PUBLISH_HINTS: usize = 3;
 const MARK_PROMPT: &str = r#"PS1="(wrap) ${PS1#"(wrap) "}""#;
 
 /// Returns the note on a long default queue between the two nodes.
-fn queue_note(scope: &NameScope, rows: &[Row]) -> Option<String> {
+fn queue_note(scope: &NameScope, rows: &[Row]) -> Option<Message> {
     let names: Vec<_> = scope.nodes.iter().map(|node| node.name.clone()).collect();
     let paths = rows.iter().enumerate().flat_map(|(from, row)| {
         row.paths
@@ -247,7 +247,7 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
     }
     let signals = SignalForwarder::start()?;
     let network = WrappedNetwork::connect(&mut lab, config)?;
-    output::eprint([args.opening_line(&scope, &rows, &name)]);
+    output::eprint([Message::result(args.opening_line(&scope, &rows, &name))]);
     output::eprint(queue_note(&scope, &rows));
     output::eprint(reach.note());
     output::eprint(reach.warning());
@@ -256,12 +256,7 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
             .iter()
             .filter_map(|port| args.selectors.outer_port_warning(*port)),
     );
-    output::eprint(
-        network
-            .warnings()
-            .iter()
-            .map(|text| format!("warning: {text}")),
-    );
+    output::eprint(network.warnings().iter().map(Message::warning));
     if args.options.is_empty() && args.trace.is_none() && args.between.is_none() {
         output::eprint(misplaced_option(&args.command));
     }
@@ -277,19 +272,18 @@ fn run_command(
     let command = args.program();
     let program = command.get_program().to_owned();
     if args.command.is_empty() {
-        output::eprint([
-            "this shell's network is impaired until `exit`; change it with `longhaul set`"
-                .to_owned(),
-        ]);
+        output::eprint([Message::result(
+            "this shell's network is impaired until `exit`; change it with `longhaul set`",
+        )]);
     }
     let child = match network.spawn(command, signals) {
         Ok(child) => child,
         Err(error) => {
-            output::eprint([format!(
-                "error: cannot run `{}`: {error}{}",
+            output::eprint([Message::error(format!(
+                "cannot run `{}`: {error}{}",
                 program.display(),
                 start_remedy(&program, &error)
-            )]);
+            ))]);
             return Ok(ExitCode::from(if error.kind() == ErrorKind::NotFound {
                 127
             } else {
@@ -308,10 +302,10 @@ fn run_command(
         }
     })?;
     let finished = network.finish(&mut lab, signals, |limit| {
-        output::eprint([format!(
-            "note: waiting up to {} s for the command's last data; Ctrl-C drops it",
+        output::eprint([Message::note(format!(
+            "waiting up to {} s for the command's last data; Ctrl-C drops it",
             limit.as_secs()
-        )]);
+        ))]);
     });
     let is_interrupted = status.signal() == Some(SIGINT) || status.code() == Some(128 + SIGINT);
     match finished {
@@ -320,9 +314,9 @@ fn run_command(
         Err(error) if status.success() => {
             anyhow::bail!("the network failed while the command was running: {error}")
         }
-        Err(error) => output::eprint([format!(
-            "warning: the network failed while the command was running: {error}"
-        )]),
+        Err(error) => output::eprint([Message::warning(format!(
+            "the network failed while the command was running: {error}"
+        ))]),
     }
     drop(lab);
     SignalForwarder::die_like(status);

@@ -3,7 +3,7 @@
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
-use longhaul_core::message::{Message, Role};
+use longhaul_core::message::Message;
 use longhaul_core::units::Delay;
 use longhaul_formats::internal::cloud_selection;
 use longhaul_jobs::wrap::WrapSummary;
@@ -67,14 +67,16 @@ fn beyond_delay(impairment: &Impairment) -> Option<String> {
 }
 
 /// Returns a warning if an argument of `command` seems to be meant for `wrap`.
-pub(super) fn misplaced_option(command: &[OsString]) -> Option<String> {
+pub(super) fn misplaced_option(command: &[OsString]) -> Option<Message> {
     let (program, arguments) = command.split_first()?;
     let option = arguments
         .iter()
         .filter_map(|argument| argument.to_str()?.split('=').next())
         .find(|name| ["--rtt", "--delay", "--loss", "--rate", "--profile"].contains(name))?;
     (!Path::new(program).ends_with("longhaul")).then(|| {
-        format!("warning: {option} goes to the command; put the options of `wrap` before it")
+        Message::warning(format!(
+            "{option} goes to the command; put the options of `wrap` before it"
+        ))
     })
 }
 
@@ -109,26 +111,21 @@ pub(super) fn start_remedy(program: &OsStr, error: &std::io::Error) -> &'static 
 pub(super) fn summary_lines(summary: &WrapSummary, is_interrupted: bool) -> Vec<Message> {
     let mut messages: Vec<_> = summary.warnings.iter().map(Message::warning).collect();
     messages.extend(summary.notes.iter().map(Message::note));
-    messages.extend(summary.lateness.note().map(|note| match note.role {
-        // No measurement shows the lateness here, so `--quiet` keeps it.
-        Role::Note => Message::warning(note.text.trim_start_matches("note: ")),
-        _ => note,
-    }));
-
+    messages.extend(summary.lateness.warning());
     let is_idle =
         summary.impaired == Some([0, 0]) && summary.carried == 0 && summary.spared.is_empty();
     if !(is_interrupted && is_idle) {
-        messages.push(closing_line(summary).into());
+        messages.push(closing_line(summary));
     }
     messages
 }
 
-fn closing_line(summary: &WrapSummary) -> String {
+fn closing_line(summary: &WrapSummary) -> Message {
     let sent = summary.carried;
     let Some([up, down]) = summary.impaired else {
-        return format!(
+        return Message::result(format!(
             "longhaul: packets on loopback: {sent}; the delays were cleared before the command ended"
-        );
+        ));
     };
     let total = up + down;
     let mut items = Vec::new();
@@ -144,15 +141,15 @@ fn closing_line(summary: &WrapSummary) -> String {
         items.push(format!("rejected connections: {}", summary.rejected));
     }
     if items.is_empty() {
-        return format!(
-            "warning: no packet was impaired; {}",
+        return Message::warning(format!(
+            "no packet was impaired; {}",
             why_unimpaired(summary)
-        );
+        ));
     }
 
     let counts = format!("longhaul: {}", items.join("; "));
     if summary.busiest.is_empty() {
-        return counts;
+        return Message::result(counts);
     }
     let ports: Vec<String> = summary
         .busiest
@@ -166,7 +163,7 @@ fn closing_line(summary: &WrapSummary) -> String {
             }
         })
         .collect();
-    format!("{counts}; busiest: {}", ports.join(", "))
+    Message::result(format!("{counts}; busiest: {}", ports.join(", ")))
 }
 
 fn why_unimpaired(summary: &WrapSummary) -> String {

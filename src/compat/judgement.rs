@@ -81,7 +81,10 @@ impl Expectation {
         ) -> (DelayComparison, ImpairmentCheck);
         pub fn unproved(&self, comparison: &DelayComparison) -> Vec<Unproved>;
         pub fn notes(&self, comparison: &DelayComparison, beyond: &ImpairmentCheck) -> Vec<String>;
-        pub fn crowding(&self) -> Option<String>;
+    }
+
+    pub fn crowding(&self) -> Option<String> {
+        self.0.crowding().map(|note| note.text)
     }
 
     pub fn of(
@@ -164,7 +167,15 @@ pub fn caveats(measurement: &MeasurementData, faults: Faults) -> Vec<String> {
 }
 
 pub fn drops_note(statuses: &[NodeStatus]) -> Option<String> {
-    engine::drops_note(&statuses.to_vec().to_engine())
+    engine::drops_note(&statuses.to_vec().to_engine()).map(|note| note.text)
+}
+
+pub fn lost_as_intended_note(paths: usize) -> Option<String> {
+    engine::lost_as_intended_note(paths).map(|note| note.text)
+}
+
+pub fn queue_note(intended: &IntendedNetwork) -> Option<String> {
+    engine::queue_note(intended).map(|note| note.text)
 }
 
 pub fn link_lines<'a>(nodes: impl IntoIterator<Item = (&'a Node, &'a NodeStatus)>) -> Vec<String> {
@@ -183,6 +194,7 @@ pub fn queue_note_of(
         names,
         paths.map(|(from, to, path)| (from, to, path.to_engine())),
     )
+    .map(|note| note.text)
 }
 
 pub struct Verification<'a> {

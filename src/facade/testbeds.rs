@@ -200,10 +200,10 @@ pub mod testbed {
 
     pub mod judgement {
         pub use crate::compat::judgement::{
-            Expectation, Faults, Known, caveats, drops_note, link_lines, queue_note_of,
+            Expectation, Faults, Known, caveats, drops_note, link_lines, lost_as_intended_note,
+            queue_note, queue_note_of,
         };
         pub use longhaul_verify::judgement::compat::Unproved;
-        pub use longhaul_verify::judgement::{lost_as_intended_note, queue_note};
     }
 
     pub mod lab {

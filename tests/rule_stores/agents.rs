@@ -10,9 +10,7 @@ use longhaul_shaping::{Backend, Row};
 use longhaul_testbed::layout::HostLayout;
 use longhaul_testbed::membership::{Member, MemberRole, Membership};
 use longhaul_testbed::transaction::{AgentStore, RuleEditOutcome, commit};
-use longhaul_testbed::{
-    Connectivity, MemberHosts, NodeResponses, NodeState, Testbed, TestbedError,
-};
+use longhaul_testbed::{AgentFacts, Connectivity, NodeResponses, NodeState, Testbed, TestbedError};
 
 use crate::model::{Matrix, NODES, Surroundings};
 use crate::simulation::{Command, Incident, SimulatedTestbed, scope, without_ended_rules};
@@ -153,14 +151,15 @@ impl Testbed for Connection<'_> {
         self.world.seconds * 1_000_000_000
     }
 
-    fn member_hosts(&self) -> Option<&dyn MemberHosts> {
-        self.layout.as_ref().map(|_| self as &dyn MemberHosts)
+    fn agents(&self) -> AgentFacts {
+        AgentFacts {
+            remember_members: self.layout.is_some(),
+            ..AgentFacts::default()
+        }
     }
-}
 
-impl MemberHosts for Connection<'_> {
-    fn layout(&self) -> &HostLayout {
-        self.layout.as_ref().unwrap()
+    fn layout(&self) -> Option<&HostLayout> {
+        self.layout.as_ref()
     }
 }
 

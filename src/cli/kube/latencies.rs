@@ -17,6 +17,7 @@ use crate::cli::output_formatting::{self, to_json};
 use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::log::OrLog;
+use longhaul_core::message::Message;
 use longhaul_core::storage;
 use longhaul_core::units::Rtt;
 use longhaul_formats::csv::{CsvOptions, to_csv};
@@ -94,9 +95,9 @@ impl KubeArgs {
         if let Some(recorder) = &mut recorder
             && recorder.record(&snapshot.measurements, &snapshot.unknown, snapshot.at)? == 0
         {
-            output::eprint_events([
-                "note: nothing was appended, as the agents have no new results".to_owned(),
-            ]);
+            output::eprint_events([Message::note(
+                "nothing was appended, as the agents have no new results",
+            )]);
         }
         let found = snapshot.latencies();
         let mut text = json.text(out);
@@ -125,7 +126,9 @@ impl KubeArgs {
         if let Err(error) = kubectl.measuring_nodes()
             && error.is_outage()
         {
-            output::eprint_events([format!("note: cannot read the cluster; retrying: {error}")]);
+            output::eprint_events([Message::note(format!(
+                "cannot read the cluster; retrying: {error}"
+            ))]);
             recorder.record_gap(SystemTime::now());
             while kubectl
                 .measuring_nodes()
@@ -167,7 +170,7 @@ impl KubeArgs {
                     output::eprint_events(
                         last_error
                             .take()
-                            .map(|_| "note: the cluster can be read again".to_owned()),
+                            .map(|_| Message::note("the cluster can be read again")),
                     );
                     if let Some(recorder) = &mut recorder
                         && let Err(error) =
@@ -177,7 +180,7 @@ impl KubeArgs {
                             return Err(error);
                         }
                         // A full disk may get room again.
-                        output::eprint_events([format!("warning: {error}")]);
+                        output::eprint_events([Message::warning(error)]);
                     }
                     let found = snapshot.latencies();
                     if last.as_ref() != Some(&found) {
@@ -196,7 +199,9 @@ impl KubeArgs {
                     if results == 0 || is_last {
                         return Err(error.into());
                     }
-                    let note = Some(format!("note: cannot read the cluster; retrying: {error}"));
+                    let note = Some(Message::note(format!(
+                        "cannot read the cluster; retrying: {error}"
+                    )));
                     if last_error != note {
                         output::eprint_events(note.clone());
                         last_error = note;
@@ -238,10 +243,10 @@ fn write_matrix(file: &Path, found: &ClusterLatencies) -> anyhow::Result<()> {
         .chain(found.missing.iter().cloned())
         .collect();
     if !left_out.is_empty() {
-        output::eprint_events([format!(
-            "note: the matrix leaves out {}, as some paths have no measured delay",
+        output::eprint_events([Message::note(format!(
+            "the matrix leaves out {}, as some paths have no measured delay",
             left_out.join(", ")
-        )]);
+        ))]);
     }
     storage::write(file, to_csv(&matrix, CsvOptions::default()))?;
     Ok(())

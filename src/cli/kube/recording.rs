@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::cli::append_option::Recorder;
 use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::units::Rtt;
 use longhaul_kubernetes::LatenciesObject;
 use longhaul_kubernetes::recorded_paths::{PendingSample, RecordedPaths};
@@ -53,7 +54,7 @@ impl ClusterRecorder {
         if !self.tail.is_unused()
             && let Err(error) = self.record(&[], &[], at)
         {
-            output::eprint_events([format!("warning: {error}")]);
+            output::eprint_events([Message::warning(error)]);
         }
     }
 

@@ -12,6 +12,7 @@ use crate::cli::output_formatting::json_instead;
 use crate::cli::shared_args::read_text;
 use longhaul_console::output;
 use longhaul_core::formats;
+use longhaul_core::message::{Message, results};
 use longhaul_core::terminal::EscapingWriter;
 use longhaul_experiment_kinds::programs::LabPrograms;
 use longhaul_formats::DelayUnit;
@@ -93,14 +94,14 @@ pub(super) fn run(args: &CheckArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     let out = &mut EscapingWriter::new(out);
     output::print(
         out,
-        beyond.map(|beyond| format!("other impairments: {beyond}")),
+        results(beyond.map(|beyond| format!("other impairments: {beyond}"))),
     )?;
-    output::print(out, intended.notes())?;
+    output::print(out, intended.note_messages())?;
     output::print(
         out,
-        [format!(
+        [Message::result(format!(
             "ok: {nodes} nodes, {paths} paths, {range} ms one-way, {shape}"
-        )],
+        ))],
     )?;
     Ok(ExitCode::SUCCESS)
 }

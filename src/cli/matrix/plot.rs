@@ -11,6 +11,7 @@ use super::input_options::MatrixSource;
 use crate::cli::overwrite_protection::write_picture;
 use crate::cli::unused_inputs;
 use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::shown_path;
 use longhaul_network::intended::ImpairmentTableFiles;
 use longhaul_report::HeatMap;
@@ -70,11 +71,11 @@ pub(super) fn run(args: &PlotArgs, out: &mut dyn Write) -> anyhow::Result<ExitCo
     write_picture(&args.output, &svg, args.scale.unwrap_or(2.0))?;
     output::print(
         out,
-        [format!(
+        [Message::result(format!(
             "wrote {} ({} nodes)",
             shown_path(&args.output),
             matrix.len()
-        )],
+        ))],
     )?;
     Ok(ExitCode::SUCCESS)
 }
@@ -90,17 +91,17 @@ fn plot_trace(args: &PlotArgs, history: &History, out: &mut dyn Write) -> anyhow
     write_picture(&args.output, &svg, args.scale.unwrap_or(2.0))?;
     output::print(
         out,
-        [format!(
+        [Message::result(format!(
             "wrote {} (paths over time: {count})",
             shown_path(&args.output)
-        )],
+        ))],
     )?;
     if count > MAX_PICTURE_GRAPHS {
         output::print(
             out,
-            [format!(
-                "note: drew the {MAX_PICTURE_GRAPHS} paths that changed most; select others with --path"
-            )],
+            [Message::note(format!(
+                "drew the {MAX_PICTURE_GRAPHS} paths that changed most; select others with --path"
+            ))],
         )?;
     }
     Ok(ExitCode::SUCCESS)

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use longhaul_console::output;
 use longhaul_core::formats::WithFormat;
+use longhaul_core::message::Message;
 use longhaul_network::intended::{NetworkChanges, Rules, link_notes};
 use longhaul_network::timeline::Timeline;
 use longhaul_testbed::port::ConnectedTestbed;
@@ -21,9 +22,9 @@ pub(super) fn report_first_changes(
     let changes = testbed.changes_to(&rules.rows(&scope, &rows.collect::<Vec<_>>()))?;
     output::eprint(changes.notes(is_dry_run));
     if !rules.is_empty() {
-        let note = "note: partitions and manual overrides from `set` still apply on top of the \
+        let note = "partitions and manual overrides from `set` still apply on top of the \
                     timeline; `longhaul status` lists them";
-        output::eprint([note.to_owned()]);
+        output::eprint([Message::note(note)]);
     }
     Ok(changes)
 }

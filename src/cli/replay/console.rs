@@ -42,8 +42,8 @@ impl ReplayFrontend for ReplayConsole<'_> {
         output::print(self.out, [Message::new(role, line)])
     }
 
-    fn show_outage(&mut self, line: String) -> io::Result<()> {
-        output::print(self.out, [Message::failure(line)])
+    fn show_outage(&mut self, line: Message) -> io::Result<()> {
+        output::print(self.out, [Message::failure(line.text)])
     }
 }
 

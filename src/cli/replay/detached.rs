@@ -102,14 +102,16 @@ impl ReplaySession<'_> {
             let stay = humantime::format_duration(stay);
             output::print(
                 out,
-                [format!(
-                    "note: the timeline is longer than --for, so the replay stops after {stay}"
-                )],
+                [Message::note(format!(
+                    "the timeline is longer than --for, so the replay stops after {stay}"
+                ))],
             )?;
         }
         if self.store.is_some() {
             for (node, why) in testbed.survey()?.absent {
-                report.lines.push(format!("missing: `{node}`: {why}"));
+                report
+                    .lines
+                    .push(Message::failure(format!("missing: `{node}`: {why}")));
                 report.is_success = false;
             }
         }

@@ -31,7 +31,7 @@ use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_agent::entry_points::lab_environment;
 use longhaul_console::output;
 use longhaul_core::formats;
-use longhaul_core::message::{Message, labelled};
+use longhaul_core::message::Message;
 use longhaul_core::storage::output_directory::{self, OutputCommand};
 use longhaul_jobs::supervision::SignalQueue;
 use longhaul_measure::Verdict;
@@ -261,10 +261,10 @@ impl ReplayArgs {
         if self.is_lab_implied {
             // Other commands then find it without `--name`.
             name = self.timeline.stem();
-            output::eprint([format!(
-                "note: no lab is running, so this starts `{name}` until the replay ends; run programs \
+            output::eprint([Message::note(format!(
+                "no lab is running, so this starts `{name}` until the replay ends; run programs \
                  in it with `longhaul lab exec NODE -- COMMAND`"
-            )]);
+            ))]);
         }
         Ok(ConnectedTestbed::from(Lab::start_with_options(
             &name,
@@ -326,7 +326,7 @@ impl ReplaySession<'_> {
             Message::detail(format!("backend {backends}")),
         ];
         opening.extend(tcp.iter().map(|tcp| Message::detail(format!("TCP: {tcp}"))));
-        opening.extend(labelled(self.settings.tcp_note(tcp.as_ref())));
+        opening.extend(self.settings.tcp_note(tcp.as_ref()));
         output::print(out, opening)?;
         if args.detach || args.stay.is_some() {
             return self.detach(testbed, &begun, &rules, out);
@@ -445,12 +445,14 @@ impl ReplaySession<'_> {
         match end_reason {
             ReplayEndReason::Stopped => return stopped_externally(),
             ReplayEndReason::Signal(_) if self.args.lab => {
-                output::print(out, ["stopped; removing the lab"])?;
+                output::print(out, [Message::result("stopped; removing the lab")])?;
             }
             ReplayEndReason::Signal(_) if keeps_delays && !measured => {
                 output::print(
                     out,
-                    ["stopped; the current delays remain until `longhaul apply` or `clear`"],
+                    [Message::result(
+                        "stopped; the current delays remain until `longhaul apply` or `clear`",
+                    )],
                 )?;
             }
             ReplayEndReason::Signal(_) => {
@@ -461,9 +463,9 @@ impl ReplaySession<'_> {
                 };
                 output::print(
                     out,
-                    [format!(
+                    [Message::result(format!(
                         "stopped; removed the delays from every node{which}"
-                    )],
+                    ))],
                 )?;
             }
             ReplayEndReason::Over if keeps_delays => {}

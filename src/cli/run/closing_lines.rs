@@ -42,7 +42,7 @@ pub(super) fn finish(
     output::summarize(out, summary.left == 0, answer)?;
     if summary.left == 0 {
         if args.until_failure {
-            output::print(out, ["no trial failed"])?;
+            output::print(out, [Message::result("no trial failed")])?;
         }
         return Ok(ExitCode::SUCCESS);
     }

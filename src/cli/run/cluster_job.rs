@@ -75,10 +75,10 @@ pub(super) fn conclude(
     if summary.missing.is_empty() {
         output::print(
             out,
-            [format!(
+            [Message::result(format!(
                 "all trials have run; results are in {}",
                 run.display()
-            )],
+            ))],
         )?;
         output::print(out, answer)?;
         return Ok(ExitCode::SUCCESS);

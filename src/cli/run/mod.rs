@@ -26,7 +26,7 @@ use super::signal_handler::EndEarly;
 use super::testbed_selection::{RemoteTestbedArgs, hide_for_plans};
 use super::virtual_time::VirtualTimeArgs;
 use longhaul_console::output;
-use longhaul_core::message::Message;
+use longhaul_core::message::{Message, results};
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::campaign::Shard;
 use longhaul_experiment::execute;
@@ -189,25 +189,23 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     }
     if args.dry_run {
         let trials = prepared.trials()?;
-        output::print(out, super::plan::overview(plan, &trials).lines())?;
+        output::print(out, super::plan::overview(plan, &trials))?;
         if plan.testbed.is_real_time() {
             output::print(
                 out,
-                [format!(
+                [Message::result(format!(
                     "  {}, the trials take {}",
                     plan.testbed.labels().there,
                     execute::about(execute::estimate(plan, &trials))
-                )],
+                ))],
             )?;
         }
         return Ok(ExitCode::SUCCESS);
     }
     if args.until_decided.is_none() {
-        let notes = super::plan::note_lines(&plan.undecidable_claims());
-        output::eprint(notes.lines());
+        output::eprint(super::plan::as_notes(plan.undecidable_claims()));
     }
-    let notes = super::plan::note_lines(&early_notes(args, plan));
-    output::eprint(notes.lines());
+    output::eprint(super::plan::as_notes(early_notes(args, plan)));
     let mut session = RunSession::new(prepared)?;
     // Block signals before any thread starts, so that none of them receives one.
     stop_on_signal(&session)?;
@@ -276,14 +274,14 @@ fn conclude(
     match args.shard {
         Some(shard) => output::print(
             out,
-            [format!(
+            [Message::result(format!(
                 "shard {shard}; use `longhaul merge` to combine the shards and write the report"
-            )],
+            ))],
         )?,
         None if !selected.is_empty() && !args.resume => {
             let mut records = directory.records()?;
             records.retain(|record| selected.contains(&record.id));
-            output::print(out, report::trial_summary(&description, &records).lines())?;
+            output::print(out, report::trial_summary(&description, &records))?;
             report::make(&directory, &description)?.write(folder, PageFormat::default())?;
         }
         None => {
@@ -303,7 +301,7 @@ fn conclude(
     print_failures(&summary.failed, &directory);
     print_match(session, out)?;
     if session.options().is_search() {
-        output::print(out, report::injected(&directory, &description)?)?;
+        output::print(out, results(report::injected(&directory, &description)?))?;
         failure_search::examine(session, &directory, &summary.failed, out)?;
     }
     if session.known_failures() > 0 && summary.left == 0 {
@@ -328,9 +326,9 @@ fn stop_on_signal(session: &RunSession) -> anyhow::Result<()> {
     SignalQueue::take_only(&[Signal::SIGINT, Signal::SIGTERM])?.end_early(move || {
         set.store(true, Ordering::Relaxed);
         // Print on a separate line, below the progress bar.
-        output::eprint([format!(
+        output::eprint([Message::result(format!(
             "\nstopping: {what}; press Ctrl-C again to exit at once"
-        )]);
+        ))]);
     })?;
     Ok(())
 }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use super::cluster_job::attach_command;
 use crate::cli::progress::TrialProgress;
 use longhaul_console::output;
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::shown_path;
 use longhaul_experiment::execute::about;
 use longhaul_experiment::plural::counted;
@@ -56,7 +57,7 @@ impl SessionObserver for ProgressPrinter<'_> {
     fn begin_trials(&mut self, count: usize, duration: Option<Duration>) -> Arc<dyn TrialObserver> {
         let log = output::is_verbose().then(|| ProgressLog::new(count, duration));
         if let Some(whole) = duration.filter(|whole| log.is_some() && *whole >= LONG_RUN) {
-            output::eprint([progress_line(0, count, whole)]);
+            output::eprint([Message::result(progress_line(0, count, whole))]);
         }
         let bar = match duration {
             Some(duration) => TrialProgress::timed(count, duration),
@@ -153,12 +154,12 @@ impl TrialObserver for TrialBar {
         if let Some(log) = &self.log
             && let Some(line) = log.count_trial(log.started.elapsed())
         {
-            output::eprint([line]);
+            output::eprint([Message::result(line)]);
         }
     }
 
     fn waiting(&self, reason: &str) {
-        output::eprint([format!("waiting: {reason}")]);
+        output::eprint([Message::result(format!("waiting: {reason}"))]);
     }
 
     fn finish(&self) {
@@ -178,7 +179,13 @@ fn print_copies(files: &BTreeSet<PathBuf>, out: &mut dyn Write) -> io::Result<()
         names.push(format!("and {} more, see inputs.json", files.len() - SHOWN));
     }
     if !names.is_empty() {
-        output::print(out, [format!("copied into inputs/: {}", names.join(", "))])?;
+        output::print(
+            out,
+            [Message::result(format!(
+                "copied into inputs/: {}",
+                names.join(", ")
+            ))],
+        )?;
     }
     Ok(())
 }

@@ -169,7 +169,9 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<Exit
     let place = subject.place();
     let (trial, interrupt) = run_verification::run(args, &intended, subject)?;
     let Some(result) = trial else {
-        output::eprint(["interrupted before the delays were measured; no files were written"]);
+        output::eprint([Message::result(
+            "interrupted before the delays were measured; no files were written",
+        )]);
         return Ok(interrupt.exit_code().unwrap_or(ExitCode::from(2)));
     };
     let evidence = VerifyOutput {

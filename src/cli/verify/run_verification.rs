@@ -12,7 +12,7 @@ use crate::cli::progress::Progress;
 use longhaul_agent::entry_points::lab_environment;
 use longhaul_agent::protocol::ApplyOutcome;
 use longhaul_core::host_info::NoiseMeter;
-use longhaul_core::message::{Message, labelled};
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 use longhaul_experiment_kinds::programs::lab_supervisor::{ProgramFileLifetime, ProgramsSection};
@@ -86,7 +86,7 @@ impl VerifyResult {
             tcp.as_ref()
                 .map(|tcp| Message::detail(format!("TCP: {tcp}"))),
         );
-        expectation.extend(labelled(unapplied_tcp_note(intended.tcp(), tcp.as_ref())));
+        expectation.extend(unapplied_tcp_note(intended.tcp(), tcp.as_ref()));
         expectation.extend(verified.notes);
 
         let planned_interval = args.probes.options(intended.matrix()).interval;
@@ -141,10 +141,10 @@ impl VerifyResult {
         let slowed = self.slowed.map(|took| {
             let interval = self.interval;
             let took = took.as_secs();
-            format!(
-                "note: the probe interval was raised to {interval}, the shortest that this \
+            Message::note(format!(
+                "the probe interval was raised to {interval}, the shortest that this \
                  machine and the rate limits allow; measuring took {took} s"
-            )
+            ))
         });
         let tolerance = self.comparison.tolerance.absolute;
         let count = self
@@ -161,19 +161,19 @@ impl VerifyResult {
             count => Some(format!("{count} paths are")),
         };
         let short = paths.map(|paths| {
-            format!(
-                "note: {paths} shorter than the tolerance of {tolerance} and would pass even \
+            Message::note(format!(
+                "{paths} shorter than the tolerance of {tolerance} and would pass even \
                  without a delay; lower --tolerance to judge such paths"
-            )
+            ))
         });
         let base = self.subtracted.then(|| {
-            "note: each path's baseline (its median without delays) was subtracted".to_owned()
+            Message::note("each path's baseline (its median without delays) was subtracted")
         });
         caveat_messages(&self.measurement, self.faults)
             .into_iter()
-            .chain(slowed.map(Message::context))
-            .chain(labelled(short))
-            .chain(base.map(Message::context))
+            .chain(slowed.map(Message::into_context))
+            .chain(short)
+            .chain(base.map(Message::into_context))
             .chain(self.expectation.iter().cloned())
             .collect()
     }
@@ -298,13 +298,13 @@ fn programs(
 /// Returns notes on dropped packets and on the expected values.
 fn notes(outcome: &MeasurementOutcome, intended: &IntendedNetwork) -> Vec<Message> {
     let mut notes =
-        Vec::from_iter(drops_note(&outcome.measurement.known.statuses).map(Message::context));
+        Vec::from_iter(drops_note(&outcome.measurement.known.statuses).map(Message::into_context));
     notes.extend(
         outcome
             .expected
             .messages(&outcome.comparison, &outcome.check),
     );
-    notes.extend(labelled(intended.notes()));
+    notes.extend(intended.note_messages());
     notes
 }
 

@@ -120,7 +120,7 @@ pub(super) fn run(args: &WatchArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
         match measurement.next(Duration::MAX)? {
             None | Some(MeasurementEvent::Began) => {}
             Some(MeasurementEvent::Note(note)) => output::eprint_events([note]),
-            Some(MeasurementEvent::Gap(gap)) => output::eprint([Message::failure(gap)]),
+            Some(MeasurementEvent::Gap(gap)) => output::eprint([Message::failure(gap.text)]),
             Some(MeasurementEvent::Finished) => return Ok(code),
             Some(MeasurementEvent::Nodes(nodes)) => names = nodes,
             Some(MeasurementEvent::Round(round, traffic, notes)) => {
@@ -135,10 +135,10 @@ pub(super) fn run(args: &WatchArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
                 );
                 match printed {
                     Err(error) if args.rounds.is_none() && is_disk_full(&error) => {
-                        output::eprint_events([format!(
-                            "warning: round {} was not written: {error:#}",
+                        output::eprint_events([Message::warning(format!(
+                            "round {} was not written: {error:#}",
                             round.number
-                        )]);
+                        ))]);
                     }
                     printed => printed?,
                 }

@@ -81,10 +81,10 @@ fn show(
                     changed = true;
                 }
                 Some(MeasurementEvent::Gap(note)) => {
-                    view.skip_round(note);
+                    view.skip_round(note.text);
                     changed = true;
                 }
-                Some(MeasurementEvent::Note(note)) => view.next_notes.push(note),
+                Some(MeasurementEvent::Note(note)) => view.next_notes.push(note.text),
                 Some(MeasurementEvent::Nodes(names)) => view.replace_nodes(names),
                 Some(MeasurementEvent::Finished) => {
                     let last = view.round.as_ref();

@@ -12,6 +12,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use crate::region_pod::RegionPod;
+use longhaul_core::message::Message;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::Probability;
 use longhaul_rescheduler::cluster::{self, EndpointSlice};
@@ -82,7 +83,7 @@ pub(crate) fn route(
     network: &mut NetworkImpairments,
     pods: &[RegionPod],
     cluster_ip_services: &[ClusterIpService],
-) -> Vec<String> {
+) -> Vec<Message> {
     let count = pods.len();
     let services = classify(network, pods, cluster_ip_services);
     let plain = network.paths.clone();
@@ -130,11 +131,11 @@ pub(crate) fn route(
     partial
         .into_iter()
         .map(|name| {
-            format!(
-                "note: the backends of service `{name}` have different delays, so some requests to \
+            Message::note(format!(
+                "the backends of service `{name}` have different delays, so some requests to \
                  its cluster IP (non-TCP, or matched by a separate rule) are not delayed, only \
                  their replies; use a headless service for those"
-            )
+            ))
         })
         .collect()
 }
@@ -332,7 +333,7 @@ mod tests {
             &[from_value(slice).unwrap()],
         );
         let notes = route(&mut network, &pods, &services);
-        (network, notes)
+        (network, longhaul_core::message::texts(notes))
     }
 
     fn rules(network: &NetworkImpairments, from: usize, to: usize) -> Vec<String> {

@@ -5,7 +5,7 @@
 use std::fmt;
 
 /// The role of a message in the output of a command.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
     /// A fact that needs no attention, such as the backend or a passing row.
     Detail,
@@ -26,20 +26,8 @@ pub enum Role {
     Verdict,
 }
 
-/// The labels with which lines state their role, also in JSON and in the released API.
-const LABELS: [(&str, Role); 8] = [
-    ("note: ", Role::Note),
-    ("not judged: ", Role::Note),
-    ("warning: ", Role::Warning),
-    ("error: ", Role::Failure),
-    ("FAIL: ", Role::Failure),
-    ("failed: ", Role::Failure),
-    ("missing: ", Role::Failure),
-    ("not measured", Role::Failure),
-];
-
-/// A line or a table, without a final line break.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// A line or a table, without a final line break. It is displayed and serialised as its text.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Message {
     pub role: Role,
     pub text: String,
@@ -90,25 +78,48 @@ impl Message {
     pub fn warning(text: impl fmt::Display) -> Self {
         Self::new(Role::Warning, format!("warning: {text}"))
     }
-}
 
-impl From<String> for Message {
-    /// Takes the role from the line's label. A line without one is a result.
-    fn from(line: String) -> Self {
-        let label = LABELS.iter().find(|(label, _)| line.starts_with(label));
-        Self::new(label.map_or(Role::Result, |(_, role)| *role), line)
+    /// Creates a line that starts with `error:`.
+    pub fn error(text: impl fmt::Display) -> Self {
+        Self::new(Role::Failure, format!("error: {text}"))
+    }
+
+    /// Keeps the text, but shows it only if the command fails.
+    #[must_use]
+    pub fn into_context(self) -> Self {
+        Self::context(self.text)
+    }
+
+    /// Keeps the text, but shows it only on request.
+    #[must_use]
+    pub fn into_detail(self) -> Self {
+        Self::detail(self.text)
     }
 }
 
-impl From<&str> for Message {
-    fn from(line: &str) -> Self {
-        line.to_owned().into()
+impl fmt::Display for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
     }
 }
 
-/// Converts labelled lines to messages.
-pub fn labelled(lines: impl IntoIterator<Item = String>) -> impl Iterator<Item = Message> {
-    lines.into_iter().map(Message::from)
+impl serde::Serialize for Message {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.text)
+    }
+}
+
+/// Gives `role` to lines that already have their label, such as those of a released protocol.
+pub fn with_role(
+    role: Role,
+    lines: impl IntoIterator<Item = String>,
+) -> impl Iterator<Item = Message> {
+    lines.into_iter().map(move |line| Message::new(role, line))
+}
+
+/// Gives each line the role [`Role::Result`].
+pub fn results(lines: impl IntoIterator<Item = String>) -> impl Iterator<Item = Message> {
+    with_role(Role::Result, lines)
 }
 
 /// Returns the text of all messages, whatever their roles.

@@ -122,8 +122,8 @@ fn sorted(mut messages: Vec<Message>) -> Vec<Message> {
 }
 
 /// Collects messages before the printer is locked, as the caller's iterator may ask for the level.
-fn collect(messages: impl IntoIterator<Item: Into<Message>>) -> Vec<Message> {
-    messages.into_iter().map(Into::into).collect()
+fn collect(messages: impl IntoIterator<Item = Message>) -> Vec<Message> {
+    messages.into_iter().collect()
 }
 
 fn printer() -> MutexGuard<'static, Printer> {
@@ -165,10 +165,7 @@ pub fn shows(role: Role, is_success: bool) -> bool {
 }
 
 /// Prints messages in their given order. A process prints each note or warning only once.
-pub fn print(
-    out: &mut dyn Write,
-    messages: impl IntoIterator<Item: Into<Message>>,
-) -> io::Result<()> {
+pub fn print(out: &mut dyn Write, messages: impl IntoIterator<Item = Message>) -> io::Result<()> {
     write(out, collect(messages), Occasion::on_stdout(false))
 }
 
@@ -176,7 +173,7 @@ pub fn print(
 pub fn summarize(
     out: &mut dyn Write,
     is_success: bool,
-    messages: impl IntoIterator<Item: Into<Message>>,
+    messages: impl IntoIterator<Item = Message>,
 ) -> io::Result<()> {
     write(
         out,
@@ -186,7 +183,7 @@ pub fn summarize(
 }
 
 /// Like [`print()`], on standard error. A closed stream must not prevent a clean-up.
-pub fn eprint(messages: impl IntoIterator<Item: Into<Message>>) {
+pub fn eprint(messages: impl IntoIterator<Item = Message>) {
     let _ = write(
         &mut terminal::errors(),
         collect(messages),
@@ -195,7 +192,7 @@ pub fn eprint(messages: impl IntoIterator<Item: Into<Message>>) {
 }
 
 /// Like [`summarize`], on standard error.
-pub fn esummarize(is_success: bool, messages: impl IntoIterator<Item: Into<Message>>) {
+pub fn esummarize(is_success: bool, messages: impl IntoIterator<Item = Message>) {
     let _ = write(
         &mut terminal::errors(),
         sorted(collect(messages)),
@@ -204,7 +201,7 @@ pub fn esummarize(is_success: bool, messages: impl IntoIterator<Item: Into<Messa
 }
 
 /// Like [`eprint()`], for events, which are printed each time they occur.
-pub fn eprint_events(messages: impl IntoIterator<Item: Into<Message>>) {
+pub fn eprint_events(messages: impl IntoIterator<Item = Message>) {
     let level = printer().level;
     let text = Printer::new(level).render(collect(messages), Occasion::on_stderr(false));
     let _ = terminal::errors().write_all(text.as_bytes());
@@ -275,9 +272,10 @@ mod tests {
     #[test]
     fn notes_appear_once_and_results_each_time() {
         let mut printer = Printer::new(Level::Normal);
-        let lines = ["note: a", "row", "note: a", "row"];
-        assert_eq!(printer.render(collect(lines), PIPE), "note: a\nrow\nrow\n");
-        assert_eq!(printer.render(collect(lines), PIPE), "row\nrow\n");
+        let pair = [Message::note("a"), Message::result("row")];
+        let lines = [pair.clone(), pair].concat();
+        assert_eq!(printer.render(lines.clone(), PIPE), "note: a\nrow\nrow\n");
+        assert_eq!(printer.render(lines, PIPE), "row\nrow\n");
     }
 
     #[test]
@@ -286,7 +284,10 @@ mod tests {
             columns: Some(14),
             ..PIPE
         };
-        let lines = collect(["note: one two three", "try: longhaul lab down"]);
+        let lines = vec![
+            Message::note("one two three"),
+            Message::result("try: longhaul lab down"),
+        ];
         assert_eq!(
             Printer::new(Level::Normal).render(lines, narrow),
             "note: one two\n  three\ntry: longhaul lab down\n"

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::heat_map::{name_or_empty, node_name};
 use super::number_format::{counted, thousands};
+use longhaul_core::message::{Message, texts};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeName;
 use longhaul_measure::{LargePacketResult, SendCounts};
@@ -16,6 +17,10 @@ const MAX_LISTED: usize = 5;
 /// Describes the paths that drop large packets or could not be tested. Returns a single line if all
 /// passed, and none if the check did not run.
 pub fn large_lines(names: &[NodeName], large: &[LargePacketResult]) -> Vec<String> {
+    texts(large_messages(names, large))
+}
+
+pub(crate) fn large_messages(names: &[NodeName], large: &[LargePacketResult]) -> Vec<Message> {
     if large.is_empty() {
         return Vec::new();
     }
@@ -41,20 +46,25 @@ pub fn large_lines(names: &[NodeName], large: &[LargePacketResult]) -> Vec<Strin
     }
     let mut lines = Vec::new();
     if dropped.is_empty() && !senders.is_empty() {
-        lines.push(format!(
+        lines.push(Message::result(format!(
             "large packets: delivered from {} over TCP and UDP",
             counted(senders.len(), "node")
-        ));
+        )));
     }
     if !dropped.is_empty() {
-        lines.push(listed("large packets do not get through", &dropped));
+        lines.push(Message::result(listed(
+            "large packets do not get through",
+            &dropped,
+        )));
         lines.push(
-            "an interface, tunnel or firewall drops large packets; check the MTU and the segmentation offloads (`ethtool -k`)"
-                .to_owned(),
+            Message::result("an interface, tunnel or firewall drops large packets; check the MTU and the segmentation offloads (`ethtool -k`)"),
         );
     }
     if !untried.is_empty() {
-        lines.push(listed("note: large packets were not tested", &untried));
+        lines.push(Message::note(listed(
+            "large packets were not tested",
+            &untried,
+        )));
     }
     lines
 }

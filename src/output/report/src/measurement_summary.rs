@@ -1,19 +1,19 @@
 //! The messages with which `verify`, `measure` and `ci` present a measurement.
 
 use crate::impairment_table::{beyond_messages, beyond_table, failure_table};
-use crate::large_packet_results::large_lines;
+use crate::large_packet_results::large_messages;
 use crate::link_results::{self, link_lines};
 use crate::number_format::{counted, thousands};
 use crate::path_tables::{
     MATRIX_TABLE_NODES, fitted_matrix, missing_lines, path_table, round_trip_table,
     selected_path_table, shortest, span_millis,
 };
-use crate::rate_check_results::rate_lines;
+use crate::rate_check_results::rate_messages;
 use crate::verdict_text::{
     lines_for_causes, long_tail, reachability_line, summary_line_with_links, undersampled_text,
     verdict_text,
 };
-use longhaul_core::message::{Message, Role, labelled};
+use longhaul_core::message::{Message, Role, results, texts, with_role};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Delay, Span};
 use longhaul_measure::{
@@ -160,8 +160,12 @@ impl<'a> MeasurementSummary<'a> {
         let causes = lines_for_causes(comparison, |reason| {
             reason != VerdictReason::Lost || self.explained != ExplainedFailures::LostPaths
         });
-        messages.extend(causes.into_iter().map(Message::failure));
-        messages.extend(labelled(missing_lines(names, &comparison.missing)));
+        messages.extend(with_role(Role::Failure, texts(causes)));
+        messages.extend(
+            missing_lines(names, &comparison.missing)
+                .into_iter()
+                .map(Message::failure),
+        );
 
         let link_lines = if is_verbose {
             link_lines(links)
@@ -170,22 +174,22 @@ impl<'a> MeasurementSummary<'a> {
         };
         for (lines, has_failed, passing_role) in [
             (
-                large_lines(names, &check.large),
+                large_messages(names, &check.large),
                 check.drops_large(),
                 Role::Detail,
             ),
             (
-                rate_lines(names, &check.rates),
+                rate_messages(names, &check.rates),
                 check.misses_rates(),
                 Role::Result,
             ),
             (
-                link_lines,
+                results(link_lines).collect(),
                 links.iter().any(LinkVerdict::is_wrong),
                 Role::Result,
             ),
         ] {
-            for mut message in labelled(lines) {
+            for mut message in lines {
                 if message.role == Role::Result {
                     message.role = if has_failed {
                         Role::Failure

@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::heat_map::{name_or_empty, node_name};
+use longhaul_core::message::{Message, texts};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Rate;
@@ -14,6 +15,10 @@ const MAX_LISTED: usize = 5;
 /// Describes which paths reach their intended rate, which miss it, and which could not be
 /// saturated. Empty if no rates were measured.
 pub fn rate_lines(names: &[NodeName], rates: &[PathRateResult]) -> Vec<String> {
+    texts(rate_messages(names, rates))
+}
+
+pub(crate) fn rate_messages(names: &[NodeName], rates: &[PathRateResult]) -> Vec<Message> {
     let mut matching = 0;
     let mut wrong = Vec::new();
     let mut unknown = Vec::new();
@@ -36,19 +41,21 @@ pub fn rate_lines(names: &[NodeName], rates: &[PathRateResult]) -> Vec<String> {
         } else {
             &format!("{matching} saturated paths reach their")
         };
-        lines.push(format!("rates: {subject} intended rate within 10 %"));
+        lines.push(Message::result(format!(
+            "rates: {subject} intended rate within 10 %"
+        )));
     }
     if !wrong.is_empty() {
-        lines.push(format!(
+        lines.push(Message::result(format!(
             "rates outside the tolerance: {}",
             first_few(&wrong)
-        ));
+        )));
     }
     if !unknown.is_empty() {
-        lines.push(format!(
-            "note: rates were not judged: {}",
+        lines.push(Message::note(format!(
+            "rates were not judged: {}",
             first_few(&unknown)
-        ));
+        )));
     }
     lines
 }

@@ -2,6 +2,7 @@
 
 use super::number_format::{counted, thousands};
 use super::path_tables::{span_millis, tolerance_text};
+use longhaul_core::message::{Message, Role, texts};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::units::Span;
 use longhaul_measure::{
@@ -225,19 +226,19 @@ fn remedy(comparison: &DelayComparison, needed: u64) -> String {
 
 /// Returns one line for each reason why paths do not pass, with the number of paths.
 pub fn cause_lines(comparison: &DelayComparison) -> Vec<String> {
-    lines_for_causes(comparison, |_| true)
+    texts(lines_for_causes(comparison, |_| true))
 }
 
 /// Returns those [`cause_lines`] whose paths were not measured or not judged.
 #[doc(hidden)]
-pub fn undecided_cause_lines(comparison: &DelayComparison) -> Vec<String> {
+pub fn undecided_causes(comparison: &DelayComparison) -> Vec<Message> {
     lines_for_causes(comparison, |reason| reason.verdict() != Verdict::Fail)
 }
 
 pub(crate) fn lines_for_causes(
     comparison: &DelayComparison,
     is_shown: impl Fn(VerdictReason) -> bool,
-) -> Vec<String> {
+) -> Vec<Message> {
     let causes = [
         VerdictReason::Delay,
         VerdictReason::NotHeld,
@@ -253,10 +254,10 @@ pub(crate) fn lines_for_causes(
         .filter(|reason| is_shown(*reason))
         .filter_map(|verdict_reason| {
             let count = count_with_cause(comparison, verdict_reason);
-            let verdict = match (verdict_reason, verdict_reason.verdict()) {
-                (_, Verdict::Fail) => "failed",
-                (VerdictReason::TooFewProbes, _) => "not judged",
-                _ => "not measured",
+            let (role, verdict) = match (verdict_reason, verdict_reason.verdict()) {
+                (_, Verdict::Fail) => (Role::Failure, "failed"),
+                (VerdictReason::TooFewProbes, _) => (Role::Note, "not judged"),
+                _ => (Role::Failure, "not measured"),
             };
             let paths = counted(count, "path");
             let reason = cause_text(comparison, verdict_reason);
@@ -270,7 +271,7 @@ pub(crate) fn lines_for_causes(
             } else {
                 ""
             };
-            (count > 0).then(|| format!("{verdict}: {paths}: {reason}{hint}"))
+            (count > 0).then(|| Message::new(role, format!("{verdict}: {paths}: {reason}{hint}")))
         })
         .collect()
 }

@@ -1,5 +1,6 @@
 //! The parts of a replay's network files that do not change over time.
 
+use longhaul_core::message::Message;
 use longhaul_netns::LabOptions;
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_testbed::effective_tcp::{EffectiveTcpSettings, unapplied_tcp_note};
@@ -37,7 +38,7 @@ impl NetworkFileSettings {
     }
 
     /// Returns a note if the TCP settings of any file are not in force.
-    pub fn tcp_note(&self, in_force: Option<&EffectiveTcpSettings>) -> Option<String> {
+    pub fn tcp_note(&self, in_force: Option<&EffectiveTcpSettings>) -> Option<Message> {
         self.files
             .iter()
             .find_map(|file| unapplied_tcp_note(&file.tcp, in_force))

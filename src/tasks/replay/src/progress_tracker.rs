@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::ReplayError;
 use longhaul_agent::protocol::{ReplayPhase, ReplayState};
-use longhaul_core::message::{Message, Role, labelled};
+use longhaul_core::message::{Message, Role};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
@@ -41,7 +41,7 @@ pub trait ReplayFrontend {
     fn show_switch(&mut self, timeline: &Timeline, summary: &SwitchSummary) -> io::Result<()>;
 
     /// Shows that a node does not respond.
-    fn show_outage(&mut self, line: String) -> io::Result<()>;
+    fn show_outage(&mut self, line: Message) -> io::Result<()>;
 }
 
 /// The reason for which a replay ended.
@@ -107,8 +107,8 @@ impl<'a> ReplayTracker<'a> {
         } else {
             Role::Verdict
         };
-        let totals = lines.next().map(|line| Message::new(role, line));
-        totals.into_iter().chain(labelled(lines)).collect()
+        let totals = lines.next().map(|line| Message { role, ..line });
+        totals.into_iter().chain(lines).collect()
     }
 
     /// Returns the time at which a signal stopped the replay, in nanoseconds since the Unix epoch.
@@ -228,11 +228,11 @@ impl<'a> ReplayTracker<'a> {
             if testbed.is_lost(node) || waited.is_some_and(|waited| waited > TIMEOUT) {
                 let at = self.since_start(testbed);
                 let why = why.trim_end_matches('.').to_owned();
-                frontend.show_outage(format!(
-                    "note: +{} node `{name}` is lost: {}; the replay continues on the other nodes",
+                frontend.show_outage(Message::note(format!(
+                    "+{} node `{name}` is lost: {}; the replay continues on the other nodes",
                     write_moment(at),
                     OneLine(&why)
-                ))?;
+                )))?;
                 self.progress.lost.insert(node, LostNode { at, why });
             } else if waited.is_none() {
                 self.unresponsive.insert(node, Instant::now());
@@ -241,7 +241,7 @@ impl<'a> ReplayTracker<'a> {
         }
         if !newly_silent.is_empty() {
             let error = OperationError::Nodes(newly_silent);
-            frontend.show_outage(format!("note: {error}; retrying for {TIMEOUT:?}"))?;
+            frontend.show_outage(Message::note(format!("{error}; retrying for {TIMEOUT:?}")))?;
         }
         if self.live_nodes().is_empty() {
             return Err(ReplayError::AllNodesLost);

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::{NetworkFileSettings, ReplayError, ReplayTracker};
 use longhaul_core::formats::{self, WithFormat};
-use longhaul_core::message::{self, Message, Role};
+use longhaul_core::message::{Message, Role, with_role};
 use longhaul_core::storage::output_directory::{self, OutputCommand};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Span};
@@ -112,19 +112,20 @@ impl MeasuredReplay<'_> {
 
         let mut lines = Vec::new();
         if let Some(at) = progress.cut_short.map(write_moment) {
-            lines.push(format!(
+            lines.push(Message::result(format!(
                 "stopped early at +{at}: the results cover only the time before that"
-            ));
+            )));
         }
         let silent = results
             .iter()
             .map(|result| result.comparison.lost_as_intended());
-        messages
-            .extend(lost_as_intended_note(silent.max().unwrap_or_default()).map(Message::detail));
+        messages.extend(
+            lost_as_intended_note(silent.max().unwrap_or_default()).map(Message::into_detail),
+        );
         let unverified = self.unjudged(&results, &queued);
         lines.extend(UnverifiedProperty::line(&unverified));
         if !queued.is_empty() {
-            lines.push("note: probes held up by an outage or a very low rate are excluded from the results; for low rates, raise --interval".to_owned());
+            lines.push(Message::note("probes held up by an outage or a very low rate are excluded from the results; for low rates, raise --interval"));
         }
         let late_ns = end_ns.saturating_add(LATE_THRESHOLD.as_nanos());
         let after = all
@@ -132,13 +133,19 @@ impl MeasuredReplay<'_> {
             .filter(|probe| probe.sample.sent_ns > late_ns)
             .count();
         if after > 0 {
-            messages.push(Message::context(format!(
-                "note: {after} probes were sent after the replay ended and are excluded from the \
+            messages.push(
+                Message::note(format!(
+                    "{after} probes were sent after the replay ended and are excluded from the \
                  results"
-            )));
+                ))
+                .into_context(),
+            );
         }
-        lines.extend(missing_lines(timeline.names(), &missing));
-        messages.extend(message::labelled(lines));
+        lines.extend(with_role(
+            Role::Failure,
+            missing_lines(timeline.names(), &missing),
+        ));
+        messages.extend(lines);
         messages.extend(caveat_messages(self.measurement, self.faults));
 
         let moved = self.write(folder, &all, &labelled, &results, &unverified)?;

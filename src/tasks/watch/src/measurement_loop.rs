@@ -8,14 +8,14 @@ use crate::measurement_thread::ThreadMessage;
 use crate::slow_rounds::SlowRounds;
 use crate::{MeasurementEvent, PathSample, RoundSchedule, TraceRecorder, WatchError};
 use longhaul_agent::protocol::{BackendCounters, NodeStatus};
-use longhaul_core::message::{self};
+use longhaul_core::message::{self, Message, results};
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_core::units::Span;
 use longhaul_measure::{Tolerance, Verdict};
 use longhaul_report::impairment_table::beyond_lines;
 use longhaul_report::measurement_rounds::MeasurementRound;
 use longhaul_report::traffic_counts::NodeTraffic;
-use longhaul_report::verdict_text::undecided_cause_lines;
+use longhaul_report::verdict_text::undecided_causes;
 use longhaul_testbed::port::ConnectedTestbed;
 use longhaul_testbed::{MeasureOptions, TestbedError};
 use longhaul_verify::judgement::link_lines;
@@ -83,12 +83,12 @@ impl MeasurementLoop {
             ),
             None => String::new(),
         };
-        self.send(MeasurementEvent::Note(format!(
-            "warning: the paths are measured every {:.2} s instead of every {} s, as a round \
+        self.send(MeasurementEvent::Note(Message::warning(format!(
+            "the paths are measured every {:.2} s instead of every {} s, as a round \
              takes that long{slowest}; raise --every or lower --probes",
             actual.as_secs_f64(),
             self.schedule.interval.as_duration().as_secs_f64()
-        )))
+        ))))
     }
 
     fn is_last(&self, number: u32) -> bool {
@@ -115,9 +115,9 @@ impl MeasurementLoop {
                 if !self.may_recover(number) {
                     return Err(error.into());
                 }
-                return self.send(MeasurementEvent::Gap(format!(
-                    "note: round {number} was not measured; reconnecting: {error}"
-                )));
+                return self.send(MeasurementEvent::Gap(Message::note(format!(
+                    "round {number} was not measured; reconnecting: {error}"
+                ))));
             }
         };
         let names = self.testbed.names();
@@ -142,7 +142,7 @@ impl MeasurementLoop {
             return self.recorder.is_some()
                 && (0..testbed.nodes().len()).any(|node| {
                     testbed.is_down(node)
-                        || testbed.member_hosts().is_none()
+                        || !testbed.agents().need_login
                             && testbed.is_lost(node)
                             && testbed.may_return(node)
                 });
@@ -173,7 +173,7 @@ impl MeasurementLoop {
             Ok(None) => return Ok(()),
             Ok(Some(note)) => note,
             Err(error) if self.is_last(number) => return Err(error.into()),
-            Err(error) => format!("warning: round {number} was not recorded: {error}"),
+            Err(error) => Message::warning(format!("round {number} was not recorded: {error}")),
         };
         self.send(MeasurementEvent::Note(note))
     }
@@ -238,24 +238,22 @@ impl MeasurementLoop {
             .collect();
         self.counted = Some((Instant::now(), result.later_statuses.clone()));
         let mut notes = Vec::new();
-        notes.extend(link_lines(
+        notes.extend(results(link_lines(
             self.testbed.nodes().iter().zip(&result.later_statuses),
-        ));
+        )));
         if result.has_changed {
-            notes.push("note: the delays were changed during this measurement round".to_owned());
+            notes.push(Message::note(
+                "the delays were changed during this measurement round",
+            ));
         }
-        notes.extend(undecided_cause_lines(&result.comparison));
+        notes.extend(undecided_causes(&result.comparison));
         notes.extend(result.expected.crowding());
         // Report only failures. A few probes are too few to verify loss; `measure` says so,
         // but a warning in every round would be noise.
         if result.check.verdict() == Verdict::Fail {
-            notes.extend(beyond_lines(&result.check));
+            notes.extend(results(beyond_lines(&result.check)));
         }
-        let notes: Vec<_> = result
-            .notes
-            .into_iter()
-            .chain(message::labelled(notes))
-            .collect();
+        let notes: Vec<_> = result.notes.into_iter().chain(notes).collect();
         let round = MeasurementRound {
             number,
             at: humantime::format_rfc3339_seconds(SystemTime::now()).to_string(),

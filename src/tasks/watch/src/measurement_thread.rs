@@ -67,13 +67,13 @@ impl RoundSchedule {
 pub enum MeasurementEvent {
     Began,
     /// A note for the user about the recorded trace or the pace of the rounds.
-    Note(String),
+    Note(Message),
     /// Nodes have come or gone. Contains the nodes of the following rounds.
     Nodes(Vec<NodeName>),
     /// A round, the traffic since the last one, and the round's notes with their roles.
     Round(Box<MeasurementRound>, Vec<NodeTraffic>, Vec<Message>),
     /// A round has failed but a later one may succeed. Contains a note for the user.
-    Gap(String),
+    Gap(Message),
     /// The requested number of measurement rounds has completed.
     Finished,
 }

@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime};
 use crate::PathSample;
 use longhaul_core::csv_escape::escape_formula;
 use longhaul_core::log::OrLog;
+use longhaul_core::message::Message;
 
 pub(crate) const HEADER: &str = "time,from,to,delay_ms,loss,min_ms,max_ms,probes\n";
 
@@ -147,7 +148,7 @@ impl TraceRecorder {
         &self,
         at: SystemTime,
         samples: &[PathSample],
-    ) -> Result<Option<String>, RecordingError> {
+    ) -> Result<Option<Message>, RecordingError> {
         self.append_locked(&self.lock()?, at, samples)
     }
 
@@ -168,7 +169,7 @@ impl TraceRecorder {
         mut file: &File,
         mut at: SystemTime,
         samples: &[PathSample],
-    ) -> Result<Option<String>, RecordingError> {
+    ) -> Result<Option<Message>, RecordingError> {
         let failed = |error| self.failed(error);
         let columns = self.columns(file)?;
         let kept = columns
@@ -203,10 +204,10 @@ impl TraceRecorder {
             return Err(failed(error));
         }
         Ok(is_cut.then(|| {
-            format!(
-                "note: the last line of {} was incomplete, and is removed",
+            Message::note(format!(
+                "the last line of {} was incomplete, and is removed",
                 self.0.display()
-            )
+            ))
         }))
     }
 }

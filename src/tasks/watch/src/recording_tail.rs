@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use crate::{PathSample, RecordingError, TraceRecorder};
 use longhaul_core::csv_escape::unescape_formula;
+use longhaul_core::message::Message;
 
 /// Number of bytes at the end of a file that the first read covers at least.
 const MIN_TAIL: u64 = 64 * 1024;
@@ -84,7 +85,7 @@ impl LockedTail<'_> {
         &self,
         at: SystemTime,
         samples: &[PathSample],
-    ) -> Result<Option<String>, RecordingError> {
+    ) -> Result<Option<Message>, RecordingError> {
         self.tail.recorder.append_locked(&self.file, at, samples)
     }
 }

@@ -9,6 +9,7 @@ use super::ssh::{OWN_PROGRAM, SshCommandBuilder, run_remote};
 use super::ssh_diagnosis::last_lines;
 use super::ssh_scripts::by_sh;
 use crate::inventory::{Host, HostAccess};
+use longhaul_core::message::Message;
 use longhaul_testbed::file_digest::sha256;
 use longhaul_testbed::node_loss::NodeLoss;
 use longhaul_testbed::{TestbedError, parallel};
@@ -44,7 +45,7 @@ pub(super) fn push_all(
     outcomes: &mut [Result<(), NodeLoss>],
     ssh: &SshCommandBuilder,
     version: &str,
-) -> Result<Vec<String>, TestbedError> {
+) -> Result<Vec<Message>, TestbedError> {
     let sum = sha256(OWN_PROGRAM.as_ref()).map_err(|error| {
         format!("cannot compute the checksum of the longhaul executable for --push: {error}")
     })?;
@@ -73,7 +74,7 @@ fn push(
     ssh: &SshCommandBuilder,
     version: &str,
     sum: &str,
-) -> Result<Option<String>, NodeLoss> {
+) -> Result<Option<Message>, NodeLoss> {
     let facts = ssh.read_facts(host, AgentChoice::new(version, true))?;
     tracing::debug!(?facts, "[{}] looked for an agent", host.name);
     if facts.has_agent_like(version, sum) {
@@ -86,10 +87,10 @@ fn push(
         Err(error) if facts.version.is_empty() => {
             Err(format!("cannot push the agent: {error}").into())
         }
-        Err(error) => Ok(Some(format!(
-            "warning: `{}` keeps its agent {}: {error}",
+        Err(error) => Ok(Some(Message::warning(format!(
+            "`{}` keeps its agent {}: {error}",
             host.name, facts.version
-        ))),
+        )))),
     }
 }
 

@@ -10,6 +10,7 @@ use crate::inventory::Inventory;
 use crate::member_state::MemberState;
 use crate::{HostConnection, HostTestbed, RemoteShell};
 use longhaul_agent::protocol::{Request, Response};
+use longhaul_core::message::Message;
 use longhaul_core::program::version;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_shaping::{Backend, BackendChoice, Row};
@@ -27,7 +28,7 @@ pub struct Checkup {
     pub hosts: Vec<HostCheckup>,
     /// A reason why these hosts cannot be changed together.
     pub obstacle: Option<String>,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Message>,
 }
 
 /// The findings for one host. A step that was not reached is `None`.

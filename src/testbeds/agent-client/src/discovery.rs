@@ -9,6 +9,7 @@ use crate::node_list::HostProblem;
 use longhaul_agent::host_protocol::{PROTOCOL, ROUTED_INTERFACES, Survey, SurveyRequest};
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_agent::protocol::{ALL_INTERFACES, Request, Response};
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeIndex;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::layout::{HostLayout, HostView};
@@ -251,7 +252,7 @@ impl HostTestbed {
             .filter(|node| self.is_connected(*node) && !self.speaks(*node, PROTOCOL))
             .collect();
         if !unanswered.is_empty() {
-            layout.warnings.push(format!("warning: the hosts' resolver did not answer for {}, so any public addresses of these names are left out", first_items(unanswered)));
+            layout.warnings.push(Message::warning(format!("the hosts' resolver did not answer for {}, so any public addresses of these names are left out", first_items(unanswered))));
         }
         if !layout.outdated.is_empty() && self.starter.inventory.is_name_list() {
             let outdated = first_items(
@@ -260,7 +261,7 @@ impl HostTestbed {
                     .iter()
                     .map(|node| layout.hosts[*node].name.clone()),
             );
-            layout.warnings.push(format!("warning: the older agents of {outdated} impair only the network of ssh; to impair all, clear the hosts, and use --push from then on"));
+            layout.warnings.push(Message::warning(format!("the older agents of {outdated} impair only the network of ssh; to impair all, clear the hosts, and use --push from then on")));
         }
         layout
             .warnings

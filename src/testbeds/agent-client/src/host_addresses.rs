@@ -10,6 +10,7 @@ use super::node_list::HostProblem;
 use super::{HostTestbed, node_list};
 use crate::inventory::{Host, HostAccess};
 use longhaul_core::log::OrLog;
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeIndex;
 use longhaul_testbed::layout::{HostLayout, HostView};
 use longhaul_testbed::phrases::first_items;
@@ -177,10 +178,10 @@ fn follow_listed(
                 let only_own = own.iter().filter(|address| !other.contains(address));
                 first_items(only_own.map(ToString::to_string))
             });
-        layout.warnings.push(format!(
-            "warning: `{}` has {new} instead of {old}, so longhaul uses that; correct the inventory",
+        layout.warnings.push(Message::warning(format!(
+            "`{}` has {new} instead of {old}, so longhaul uses that; correct the inventory",
             host.name
-        ));
+        )));
     }
     current
 }

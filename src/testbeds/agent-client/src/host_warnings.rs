@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use longhaul_core::message::Message;
 use longhaul_testbed::layout::HostLayout;
 use longhaul_testbed::phrases::first_items;
 
@@ -9,7 +10,7 @@ const IN_LOGIN: &str = "the agent cannot leave its login, so with `KillUserProce
 const OLD_AGENT: &str = "the older agent may bypass the host's own shaping; to replace it, clear the hosts, and use --push from then on";
 
 /// Returns each warning once, with the hosts that it concerns.
-pub(super) fn find(layout: &HostLayout) -> Vec<String> {
+pub(super) fn find(layout: &HostLayout) -> Vec<Message> {
     let mut places: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     let mut warnings = Vec::new();
     for (node, host) in layout
@@ -43,14 +44,14 @@ pub(super) fn find(layout: &HostLayout) -> Vec<String> {
             .first()
             .filter(|address| layout.is_misplaced(node, **address))
         {
-            warnings.push(format!("warning: `{}` does not have {address}, to which its peers impair their packets; check its addresses", host.name));
+            warnings.push(Message::warning(format!("`{}` does not have {address}, to which its peers impair their packets; check its addresses", host.name)));
         }
     }
 
     warnings.extend(
         places
             .into_iter()
-            .map(|(text, places)| format!("warning: on {}, {text}", first_items(places))),
+            .map(|(text, places)| Message::warning(format!("on {}, {text}", first_items(places)))),
     );
     warnings
 }

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use super::member_state::MemberState;
 use super::session::SessionEvent;
 use super::{HostTestbed, node_list};
 use longhaul_agent::hold_request::DelayHolder;
@@ -12,7 +11,7 @@ use longhaul_measure::NodeClocks;
 use longhaul_testbed::layout::HostLayout;
 use longhaul_testbed::real_delays::PathBaselines;
 use longhaul_testbed::{
-    Connectivity, MeasurementStart, MemberHosts, NodeEvent, NodeResponses, NodeRole, NodeState,
+    AgentFacts, Connectivity, MeasurementStart, NodeEvent, NodeResponses, NodeRole, NodeState,
     ProbePlanner, Reachability, Sessions, Testbed, TestbedError,
 };
 
@@ -100,8 +99,17 @@ impl Testbed for HostTestbed {
         Some(self)
     }
 
-    fn member_hosts(&self) -> Option<&dyn MemberHosts> {
-        Some(self.members.as_ref()?)
+    fn agents(&self) -> AgentFacts {
+        let are_members = self.members.is_some();
+        AgentFacts {
+            remember_members: are_members,
+            await_silent_peers: are_members,
+            need_login: are_members,
+        }
+    }
+
+    fn layout(&self) -> Option<&HostLayout> {
+        Some(&self.members.as_ref()?.layout)
     }
 
     fn probe_planner(&mut self) -> Option<&mut dyn ProbePlanner> {
@@ -161,12 +169,6 @@ impl Sessions for HostTestbed {
     fn prepare_round(&mut self, interval: Duration) {
         self.observer.interval = Some(interval);
         self.regain_observed_nodes();
-    }
-}
-
-impl MemberHosts for MemberState {
-    fn layout(&self) -> &HostLayout {
-        &self.layout
     }
 }
 

@@ -10,6 +10,7 @@ use super::{HostTestbed, node_list};
 use crate::inventory::Host;
 use longhaul_agent::host_protocol::{HostSettings, PROTOCOL, ROUTED_INTERFACES};
 use longhaul_agent::protocol::{NodeStatus, Request};
+use longhaul_core::message::Message;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_network::intended::{Expiry, LookupNode, NameScope, Rules};
 use longhaul_shaping::{Row, RowPath};
@@ -27,7 +28,7 @@ pub struct MemberState {
     given_interfaces: Vec<String>,
     /// The name or address that ssh's configuration gives to each host.
     pub(super) host_names: Vec<Option<String>>,
-    pub(super) push_warnings: Vec<String>,
+    pub(super) push_warnings: Vec<Message>,
     /// The last membership that each host reported. It outlasts a restart of the host.
     pub(super) stored: Vec<Option<Membership>>,
     /// True if another command has chosen other addresses since the nodes were built.

@@ -3,6 +3,7 @@
 mod change_scope;
 mod connection;
 mod handover;
+mod tracking;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -10,21 +11,27 @@ use std::time::{Duration, Instant};
 use super::ComposeFiles;
 use super::compose::{self, ENGINES, StoppedContainer};
 use super::project_nodes::{KIND, ProjectNodes};
-use super::reconciler::{DelayOwner, REPLAYS, Reconciler};
+use super::reconciler::Reconciler;
 use super::rule_state::RuleState;
+use longhaul_agent::protocol::ReplayRequest;
 use longhaul_agent_client::delay_record::DelayRecord;
-use longhaul_agent_client::{HostTestbed, RemoteShell, connect_target};
+use longhaul_agent_client::{RemoteShell, connect_target};
 use longhaul_core::log::OrLog;
+use longhaul_core::message::{Message, Role, with_role};
 use longhaul_core::topology::Node;
-use longhaul_network::intended::{IntendedNetwork, LookupNode, NameScope, Regions, RuleChange};
+use longhaul_network::intended::{
+    IntendedNetwork, LookupNode, NameScope, Regions, RuleChange, Rules,
+};
+use longhaul_shaping::Row;
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::port::{
-    AdapterStatus, ConnectPurpose, ConnectedTestbed, DelayGap, DelayHolder, LockOwnerSettings,
-    MonitorEvent, OperationReport, RuleEditOutcome, TestbedAdapter, TestbedIdentity, TestbedLock,
-    UnresolvedDelays, follow_restarts, in_order, keep_for, mismatch, missing_entry, regions_of,
-    wait_for_hold,
+    AdapterStatus, ClaimKind, ConnectPurpose, ConnectedTestbed, DelayFollower, DelayGap,
+    DelayHolder, FaultWitness, LockOwnerSettings, MonitorEvent, NamesInFiles, NodeTracker,
+    OperationReport, ReplayStorage, RuleEditOutcome, TestbedAdapter, TestbedFacts, TestbedIdentity,
+    TestbedLock, UnresolvedDelays, agent_rules, change_on_agents, follow_restarts, in_order,
+    keep_for, mismatch, missing_entry, refresh_on_agents, regions_of, wait_for_hold,
 };
-use longhaul_testbed::transaction::{AgentStore, BaseChange, MatrixRefresh, RuleEdit, commit};
+use longhaul_testbed::transaction::MatrixRefresh;
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 use nix::unistd::Uid;
 
@@ -218,8 +225,16 @@ impl ComposeAdapter {
 }
 
 impl TestbedAdapter for ComposeAdapter {
-    fn is_local(&self) -> bool {
-        true
+    fn facts(&self) -> TestbedFacts {
+        TestbedFacts {
+            is_local: true,
+            has_real_network: false,
+            delays_all_addresses: false,
+            shared_links: None,
+            tcp: None,
+            names_in_files: NamesInFiles::Own,
+            advice_on_mismatch: None,
+        }
     }
 
     fn fit(&self, table: IntendedNetwork, place: &str) -> Result<IntendedNetwork, TestbedError> {
@@ -230,10 +245,15 @@ impl TestbedAdapter for ComposeAdapter {
         regions_of(&self.project_nodes.nodes())
     }
 
+    fn scope(&self, nodes: &[Node]) -> NameScope {
+        RuleState::default().scope(&self.project_nodes, nodes)
+    }
+
     fn claim(
         &mut self,
         testbed: &mut dyn Testbed,
         holder: &DelayHolder,
+        _kind: ClaimKind,
     ) -> Result<(), TestbedError> {
         let name = &self.selector.name;
         let adoption = self
@@ -264,23 +284,12 @@ impl TestbedAdapter for ComposeAdapter {
         )
     }
 
-    fn announce_step(&mut self, outage: Option<usize>) -> Result<(), TestbedError> {
-        if let Some(reconciler) = &mut self.reconciler {
-            reconciler.announce_step(outage);
-        }
-        Ok(())
+    fn notes(&self, _rows: &[Row]) -> Vec<Message> {
+        Vec::new()
     }
 
-    fn evidence(
-        &mut self,
-        testbed: &mut dyn Testbed,
-    ) -> Result<Option<TrafficEvidence>, TestbedError> {
-        let reconciler = self.reconciler.as_mut();
-        Ok(reconciler.and_then(|reconciler| reconciler.evidence(testbed)))
-    }
-
-    fn scope(&self, nodes: &[Node]) -> NameScope {
-        RuleState::default().scope(&self.project_nodes, nodes)
+    fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
+        agent_rules(testbed)
     }
 
     fn change(
@@ -295,8 +304,7 @@ impl TestbedAdapter for ComposeAdapter {
                 absent,
                 ..self.scope(testbed.nodes())
             };
-            let edit = RuleEdit::for_rules(identity, scope, change, regions);
-            commit(&mut AgentStore::new(testbed), &edit)
+            change_on_agents(testbed, identity, scope, change, regions)
         })
     }
 
@@ -308,8 +316,7 @@ impl TestbedAdapter for ComposeAdapter {
         matrix: &MatrixRefresh,
     ) -> Result<RuleEditOutcome, TestbedError> {
         let scope = self.scope(testbed.nodes());
-        let edit = RuleEdit::for_base(identity, scope, BaseChange::Refresh(matrix));
-        let outcome = commit(&mut AgentStore::new(testbed), &edit)?;
+        let outcome = refresh_on_agents(testbed, identity, scope, matrix)?;
 
         if self.is_nested {
             self.tell_holder(delays, true)?;
@@ -335,97 +342,37 @@ impl TestbedAdapter for ComposeAdapter {
         Ok(report)
     }
 
-    fn follow(&mut self, delays: &UnresolvedDelays) -> Result<(), TestbedError> {
-        if self.is_nested {
-            return self.tell_holder(delays, false);
-        }
-        let has_applied = !self.project_nodes.nodes.is_empty();
-        if self.reconciler.is_none() && !has_applied {
-            // An unnamed matrix refers to the nodes that are running now.
-            self.project_nodes = self.selector.find_nodes(ConnectPurpose::Apply)?;
-        }
-        let delays = self.with_names(delays)?;
-        match (&mut self.reconciler, &self.holder) {
-            (Some(reconciler), _) => reconciler.replace_delays(delays),
-            (None, Some(holder)) => {
-                let ComposeSelector {
-                    name, host_region, ..
-                } = &self.selector;
-                let owner = DelayOwner::Command(holder.clone());
-                let mut reconciler = Reconciler::start(
-                    name,
-                    host_region.as_deref(),
-                    owner,
-                    delays,
-                    self.selector.job.clone(),
-                )?;
-                reconciler.serve(self.selector.user, &self.selector.services);
-                if !has_applied {
-                    reconciler.discard_earlier_rules();
-                }
-                self.reconciler = Some(reconciler);
-            }
-            (None, None) => {}
+    fn replay_storage(
+        &self,
+        _nodes: &[Node],
+        _timelines: &dyn Fn() -> Vec<ReplayRequest>,
+    ) -> Result<ReplayStorage, TestbedError> {
+        Ok(ReplayStorage::Agents)
+    }
+
+    fn tracker(&mut self) -> Option<&mut dyn NodeTracker> {
+        Some(self)
+    }
+
+    fn fault_witness(&mut self) -> Option<&mut dyn FaultWitness> {
+        Some(self)
+    }
+}
+
+impl FaultWitness for ComposeAdapter {
+    fn evidence(
+        &mut self,
+        testbed: &mut dyn Testbed,
+    ) -> Result<Option<TrafficEvidence>, TestbedError> {
+        let reconciler = self.reconciler.as_mut();
+        Ok(reconciler.and_then(|reconciler| reconciler.evidence(testbed)))
+    }
+
+    fn announce_step(&mut self, outage: Option<usize>) -> Result<(), TestbedError> {
+        if let Some(reconciler) = &mut self.reconciler {
+            reconciler.announce_step(outage);
         }
         Ok(())
-    }
-
-    fn maintain(
-        &mut self,
-        testbed: &mut Box<dyn Testbed>,
-    ) -> Result<Vec<MonitorEvent>, TestbedError> {
-        self.step(testbed, false)
-    }
-
-    fn settle(
-        &mut self,
-        testbed: &mut Box<dyn Testbed>,
-    ) -> Result<Vec<MonitorEvent>, TestbedError> {
-        self.step(testbed, true)
-    }
-
-    fn refresh_nodes(
-        &mut self,
-        testbed: &mut Box<dyn Testbed>,
-        _interval: Duration,
-    ) -> Result<(), TestbedError> {
-        let now = self.selector.find_nodes(ConnectPurpose::Inspect)?;
-        let inventory = now.inventory(&self.selector.name)?;
-        if inventory != self.project_nodes.inventory(&self.selector.name)? {
-            let version = longhaul_core::program::version();
-            *testbed = Box::new(HostTestbed::connect(
-                &inventory,
-                &RemoteShell::Here,
-                version,
-                false,
-            )?);
-        }
-        self.project_nodes = now;
-        Ok(())
-    }
-
-    fn find_newcomers(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
-        if self.is_nested || (!is_final && Instant::now() < self.next_lookup) {
-            return Ok(Vec::new());
-        }
-        let now = self.selector.find_nodes(ConnectPurpose::Inspect)?;
-        self.next_lookup = Instant::now() + NEWCOMER_INTERVAL;
-        let known = &self.project_nodes.nodes;
-        Ok(now
-            .nodes
-            .into_iter()
-            .filter(|node| {
-                known
-                    .iter()
-                    .all(|known| known.container.name != node.container.name)
-            })
-            .filter(|node| self.newcomers.insert(node.container.name.clone()))
-            .map(|node| MonitorEvent::Gap(DelayGap::now(node.node.name, REPLAYS.to_owned())))
-            .collect())
-    }
-
-    fn release(&mut self) {
-        self.reconciler = None;
     }
 }
 
@@ -437,7 +384,7 @@ pub(super) fn survey(
     let record = DelayRecord::read(name);
     let mut status = AdapterStatus {
         expects_delays: record.is_some() || TestbedLock::holder_of(KIND, name).is_some(),
-        kept: DelayRecord::gaps(name),
+        kept: with_role(Role::Warning, DelayRecord::gaps(name)).collect(),
         ..AdapterStatus::default()
     };
     for (node, why) in project_nodes.obstacles() {
@@ -461,9 +408,9 @@ pub(super) fn survey(
             .is_some_and(|record| record.containers.contains(&container));
         // A container that exited with 0 and never had delays is a finished job.
         if exit_code == 0 && !was_delayed {
-            status.notes.push(format!(
-                "note: `{node}` has exited with code 0 and is left out of the testbed"
-            ));
+            status.notes.push(Message::note(format!(
+                "`{node}` has exited with code 0 and is left out of the testbed"
+            )));
         } else {
             let why = format!("container `{container}` has exited with code {exit_code}");
             status.stopped.push((node, why));

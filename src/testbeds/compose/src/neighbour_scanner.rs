@@ -12,6 +12,7 @@ use super::project_nodes::ProjectNodes;
 use super::run_tracker::gap;
 use longhaul_agent_client::engine::inspect::Container;
 use longhaul_agent_client::engine::procfs;
+use longhaul_core::message::Message;
 use longhaul_testbed::port::MonitorEvent;
 use longhaul_testbed::port::node_matching::{NO_REGION, REGION};
 
@@ -102,7 +103,7 @@ impl NeighbourScanner {
                 if is_certain {
                     gap(node, cause)
                 } else {
-                    MonitorEvent::Note(format!("note: `{node}` {cause}"))
+                    MonitorEvent::Note(Message::note(format!("`{node}` {cause}")))
                 }
             })
             .collect()

@@ -23,6 +23,7 @@ use longhaul_agent_client::engine::inspect::Container;
 use longhaul_agent_client::engine::procfs;
 use longhaul_agent_client::inventory::Engine;
 use longhaul_core::log::OrLog;
+use longhaul_core::message::Message;
 use longhaul_shaping::{PathImpairments, Row};
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::node_matching::NO_REGION;
@@ -234,9 +235,9 @@ impl NetworkAdmission {
                          container and using its network";
             gap(name, cause.to_owned())
         } else {
-            MonitorEvent::Note(format!(
+            MonitorEvent::Note(Message::result(format!(
                 "container `{name}` had its network delays in place before its first packet"
-            ))
+            )))
         }
     }
 

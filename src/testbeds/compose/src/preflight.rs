@@ -3,6 +3,7 @@
 use super::compose_cli::ComposeCli;
 use longhaul_agent_client::engine::engine_cli;
 use longhaul_agent_client::inventory::Engine;
+use longhaul_core::message::Message;
 use longhaul_network::intended::{LookupNode, find_region};
 use longhaul_testbed::port::{UnresolvedDelays, is_positional, mismatch, missing_entry};
 use longhaul_testbed::{ErrorKind, TestbedError};
@@ -35,7 +36,7 @@ impl ComposeCli {
         &self,
         nodes: &[LookupNode],
         delays: &UnresolvedDelays,
-    ) -> Result<Vec<String>, TestbedError> {
+    ) -> Result<Vec<Message>, TestbedError> {
         let UnresolvedDelays { table, place, .. } = delays;
         let names = table.matrix().names();
         let entries = table.entries(nodes);
@@ -56,11 +57,11 @@ impl ComposeCli {
             if node.region.is_some() {
                 return Err(mismatch(missing_entry(node, table, place)));
             }
-            warnings.push(format!(
-                "note: `{}` has no region, so the job fails if it uses the network or keeps \
+            warnings.push(Message::note(format!(
+                "`{}` has no region, so the job fails if it uses the network or keeps \
                  running; give it a region label, or add --default-region",
                 node.name
-            ));
+            )));
         }
         Ok(warnings)
     }

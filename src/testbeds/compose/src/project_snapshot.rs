@@ -9,6 +9,7 @@ use longhaul_agent_client::engine::engine_cli;
 use longhaul_agent_client::engine::engine_cli::ContainerFilter;
 use longhaul_agent_client::engine::inspect::ContainerDetails;
 use longhaul_agent_client::inventory::Engine;
+use longhaul_core::message::Message;
 use longhaul_testbed::port::node_matching::NO_REGION;
 use longhaul_testbed::{ErrorKind, TestbedError};
 
@@ -26,7 +27,7 @@ pub struct ProjectSnapshot {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ProjectReadiness {
     /// All services are ready. Contains messages about those that have already exited.
-    Ready(Vec<String>),
+    Ready(Vec<Message>),
     /// Describes a container that is not ready yet.
     Waiting(String),
     /// Describes a container that has failed, with the last lines of its output.
@@ -108,9 +109,9 @@ impl ProjectSnapshot {
                     longhaul_testbed::port::node_matching::REGION
                 ),
                 (None, _) if is_node => {
-                    notes.push(format!(
-                        "note: `{name}` has exited with code 0 and is left out of the testbed"
-                    ));
+                    notes.push(Message::note(format!(
+                        "`{name}` has exited with code 0 and is left out of the testbed"
+                    )));
                     continue;
                 }
                 _ => continue,

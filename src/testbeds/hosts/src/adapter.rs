@@ -5,22 +5,28 @@ use std::time::Duration;
 use std::time::SystemTime;
 
 use crate::followed_lists;
+use longhaul_agent::protocol::ReplayRequest;
 use longhaul_agent_client::inventory::{HostAccess, Inventory};
 use longhaul_agent_client::member_state::MemberState;
 use longhaul_agent_client::panic_cleanup::sweep_hosts;
 use longhaul_agent_client::{HostTestbed, RemoteShell};
+use longhaul_core::message::Message;
 use longhaul_core::name_lookup;
 use longhaul_core::program::version;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
-use longhaul_network::intended::{IntendedNetwork, LookupNode, NameScope, Regions, RuleChange};
+use longhaul_network::intended::{
+    IntendedNetwork, LookupNode, NameScope, Regions, RuleChange, Rules,
+};
+use longhaul_shaping::Row;
 use longhaul_testbed::membership::has_network;
 use longhaul_testbed::port::{
-    AdapterStatus, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayHolder, OperationReport,
-    RuleEditOutcome, TestbedAdapter, TestbedIdentity, TestbedSelection, TrialNodes,
-    UnresolvedDelays, fit_members, keep_for, mismatch, regions_of, wait_for_hold,
+    AdapterStatus, ClaimKind, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayHolder,
+    FaultWitness, NamesInFiles, NodeTracker, OperationReport, ReplayStorage, RuleEditOutcome,
+    TestbedAdapter, TestbedFacts, TestbedIdentity, TestbedSelection, TrialNodes, UnresolvedDelays,
+    agent_rules, fit_members, keep_for, mismatch, refresh_on_agents, regions_of, wait_for_hold,
 };
 use longhaul_testbed::reachability::is_this_machine;
-use longhaul_testbed::transaction::{AgentStore, BaseChange, MatrixRefresh, RuleEdit, commit};
+use longhaul_testbed::transaction::{AgentStore, MatrixRefresh, RuleEdit, commit};
 use longhaul_testbed::{Testbed, TestbedError};
 
 /// Environment variable that overrides the `ssh` program, with optional arguments.
@@ -176,6 +182,18 @@ impl TestbedSelection for InventorySelection {
 }
 
 impl TestbedAdapter for InventorySelection {
+    fn facts(&self) -> TestbedFacts {
+        TestbedFacts {
+            is_local: false,
+            has_real_network: true,
+            delays_all_addresses: false,
+            shared_links: None,
+            tcp: None,
+            names_in_files: NamesInFiles::Own,
+            advice_on_mismatch: None,
+        }
+    }
+
     fn fit(&self, table: IntendedNetwork, place: &str) -> Result<IntendedNetwork, TestbedError> {
         match self.regional_members() {
             Some(nodes) => fit_members(&nodes, table, place),
@@ -183,8 +201,8 @@ impl TestbedAdapter for InventorySelection {
         }
     }
 
-    fn has_real_network(&self) -> bool {
-        true
+    fn regions(&self) -> Regions {
+        regions_of(&self.regional_members().unwrap_or_default())
     }
 
     fn scope(&self, nodes: &[Node]) -> NameScope {
@@ -195,19 +213,32 @@ impl TestbedAdapter for InventorySelection {
         }
     }
 
-    fn regions(&self) -> Regions {
-        regions_of(&self.regional_members().unwrap_or_default())
-    }
-
     fn claim(
         &mut self,
         testbed: &mut dyn Testbed,
         holder: &DelayHolder,
+        _kind: ClaimKind,
     ) -> Result<(), TestbedError> {
         wait_for_hold(testbed, holder)?;
         // Stop the follower of any earlier command, as it would restore that command's delays.
         followed_lists::forget(&self.inventory)?;
         Ok(())
+    }
+
+    fn survey(&self) -> Result<AdapterStatus, TestbedError> {
+        Ok(AdapterStatus {
+            expects_delays: self.has_containers()
+                && followed_lists::expects_delays(&self.inventory),
+            ..AdapterStatus::default()
+        })
+    }
+
+    fn notes(&self, _rows: &[Row]) -> Vec<Message> {
+        Vec::new()
+    }
+
+    fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
+        agent_rules(testbed)
     }
 
     fn change(
@@ -263,21 +294,12 @@ impl TestbedAdapter for InventorySelection {
         matrix: &MatrixRefresh,
     ) -> Result<RuleEditOutcome, TestbedError> {
         let scope = self.scope(testbed.nodes());
-        let edit = RuleEdit::for_base(identity, scope, BaseChange::Refresh(matrix));
-        let outcome = commit(&mut AgentStore::new(testbed), &edit)?;
+        let outcome = refresh_on_agents(testbed, identity, scope, matrix)?;
 
         if let Some(stay) = matrix.stay.filter(|_| self.has_containers()) {
             followed_lists::follow(&self.inventory, self.ssh(), stay, true)?;
         }
         Ok(outcome)
-    }
-
-    fn survey(&self) -> Result<AdapterStatus, TestbedError> {
-        Ok(AdapterStatus {
-            expects_delays: self.has_containers()
-                && followed_lists::expects_delays(&self.inventory),
-            ..AdapterStatus::default()
-        })
     }
 
     fn detach(
@@ -293,6 +315,22 @@ impl TestbedAdapter for InventorySelection {
             followed_lists::follow(&self.inventory, self.ssh(), stay, has_network)?;
         }
         Ok(report)
+    }
+
+    fn replay_storage(
+        &self,
+        _nodes: &[Node],
+        _timelines: &dyn Fn() -> Vec<ReplayRequest>,
+    ) -> Result<ReplayStorage, TestbedError> {
+        Ok(ReplayStorage::Agents)
+    }
+
+    fn tracker(&mut self) -> Option<&mut dyn NodeTracker> {
+        None
+    }
+
+    fn fault_witness(&mut self) -> Option<&mut dyn FaultWitness> {
+        None
     }
 }
 

@@ -10,7 +10,7 @@ use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_measure::NodeClocks;
 use longhaul_measure::clock_offset::HostClock;
 use longhaul_measure::targets::{Target, TargetProber};
-use longhaul_testbed::port::{ConnectedTestbed, TestbedAdapter, TestbedIdentity, mismatch};
+use longhaul_testbed::port::{ConnectedTestbed, FixedNodesAdapter, TestbedIdentity, mismatch};
 use longhaul_testbed::{NodeResponses, NodeRole, NodeState, Testbed, TestbedError};
 
 /// The index of this machine. The targets follow it.
@@ -47,7 +47,9 @@ pub fn connect_targets(list: &str) -> Result<ConnectedTestbed, TestbedError> {
         identity,
         Box::new(testbed),
         Arc::new(move || Ok(Box::new(copy.clone()) as Box<dyn Testbed>)),
-        Box::new(TargetAdapter),
+        Box::new(FixedNodesAdapter {
+            has_real_network: true,
+        }),
     ))
 }
 
@@ -66,14 +68,6 @@ fn node(name: &NodeName) -> Node {
         ipv4: Some(Ipv4Addr::UNSPECIFIED),
         ipv6: Some(Ipv6Addr::UNSPECIFIED),
         networks: Vec::new(),
-    }
-}
-
-struct TargetAdapter;
-
-impl TestbedAdapter for TargetAdapter {
-    fn has_real_network(&self) -> bool {
-        true
     }
 }
 

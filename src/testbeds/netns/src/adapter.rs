@@ -1,16 +1,26 @@
 //! The testbed adapter for labs.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::job_evidence::FaultNotice;
 use super::{Lab, find_running, folder, program_control};
-use longhaul_testbed::effective_tcp::EffectiveTcpSettings;
+use longhaul_agent::protocol::ReplayRequest;
+use longhaul_core::message::{Message, results};
+use longhaul_core::topology::Node;
+use longhaul_network::intended::{
+    IntendedNetwork, LookupNode, NameScope, Regions, RuleChange, Rules,
+};
+use longhaul_shaping::Row;
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::link_counters::SharedLinks;
 use longhaul_testbed::port::{
-    AdapterStatus, ConnectPurpose, ConnectedTestbed, DelayHolder, LockOwnerSettings,
-    TestbedAdapter, TestbedIdentity, TestbedLock, TestbedSelection,
+    AdapterStatus, ClaimKind, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayHolder,
+    FaultWitness, LockOwnerSettings, NamesInFiles, NodeTracker, OperationReport, ReplayStorage,
+    RuleEditOutcome, TestbedAdapter, TestbedFacts, TestbedIdentity, TestbedLock, TestbedSelection,
+    UnresolvedDelays, agent_rules, change_on_agents, keep_for, refresh_on_agents,
 };
+use longhaul_testbed::transaction::MatrixRefresh;
 use longhaul_testbed::{Testbed, TestbedError};
 
 /// Selects a running lab by name. Defaults to the lab named by `LONGHAUL_LAB`, and then to the only
@@ -23,6 +33,18 @@ pub struct LabSelector {
 impl TestbedSelection for LabSelector {
     fn connect(&self, _purpose: ConnectPurpose) -> Result<ConnectedTestbed, TestbedError> {
         Ok(find_running(self.name.as_deref())?.into())
+    }
+
+    fn sweep(&self, _dry_run: bool) -> Result<Option<CleanupReport>, TestbedError> {
+        Ok(None)
+    }
+
+    fn clear(&self) -> Result<OperationReport, TestbedError> {
+        self.connect(ConnectPurpose::Inspect)?.clear()
+    }
+
+    fn members(&self) -> Result<Option<Vec<LookupNode>>, TestbedError> {
+        Ok(None)
     }
 
     fn keeps_delays(&self) -> bool {
@@ -60,26 +82,117 @@ struct LabAdapter {
 }
 
 impl TestbedAdapter for LabAdapter {
-    fn is_local(&self) -> bool {
-        true
+    fn facts(&self) -> TestbedFacts {
+        TestbedFacts {
+            is_local: true,
+            has_real_network: false,
+            delays_all_addresses: true,
+            shared_links: folder(&self.name)
+                .ok()
+                .and_then(|folder| SharedLinks::in_folder(&folder)),
+            tcp: super::lab_tcp_settings(&self.name),
+            names_in_files: NamesInFiles::Own,
+            advice_on_mismatch: None,
+        }
     }
 
-    fn shared_links(&self) -> Option<SharedLinks> {
-        SharedLinks::in_folder(&super::folder(&self.name).ok()?)
+    fn fit(&self, table: IntendedNetwork, _source: &str) -> Result<IntendedNetwork, TestbedError> {
+        Ok(table)
     }
 
-    fn tcp(&self) -> Option<EffectiveTcpSettings> {
-        super::lab_tcp_settings(&self.name)
+    fn regions(&self) -> Regions {
+        Regions::default()
     }
 
-    fn delays_all_addresses(&self) -> bool {
-        true
+    fn scope(&self, nodes: &[Node]) -> NameScope {
+        NameScope::new(nodes, &Regions::default())
     }
 
-    fn announce_step(&mut self, outage: Option<usize>) -> Result<(), TestbedError> {
-        FaultNotice::Step { outage }.send(&mut Lab::connect(&self.name)?)
+    fn claim(
+        &mut self,
+        _testbed: &mut dyn Testbed,
+        holder: &DelayHolder,
+        _kind: ClaimKind,
+    ) -> Result<(), TestbedError> {
+        self.lock = TestbedLock::acquire("lab", &self.name, holder, LockOwnerSettings::default())?;
+        Ok(())
     }
 
+    fn survey(&self) -> Result<AdapterStatus, TestbedError> {
+        let failures: Vec<String> = program_control::list(&self.name)?
+            .into_iter()
+            .filter(|program| program.state == program_control::ProgramState::Ended)
+            .filter_map(|program_control::ProgramStatus { program: name, node, exit_code, .. }| {
+                let code = exit_code.filter(|code| *code != 0)?;
+                let remedy = longhaul_core::remedy::for_exit_code(code);
+                Some(format!("program `{name}` on `{node}` has ended with exit code {code}{remedy}; see `longhaul lab programs`"))
+            })
+            .collect();
+        Ok(AdapterStatus {
+            has_failed: !failures.is_empty(),
+            kept: results(failures).collect(),
+            ..AdapterStatus::default()
+        })
+    }
+
+    fn notes(&self, _rows: &[Row]) -> Vec<Message> {
+        Vec::new()
+    }
+
+    fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
+        agent_rules(testbed)
+    }
+
+    fn change(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        identity: &TestbedIdentity,
+        change: &RuleChange,
+        regions: &Regions,
+    ) -> Result<RuleEditOutcome, TestbedError> {
+        let scope = self.scope(testbed.nodes());
+        change_on_agents(testbed, identity, scope, change, regions)
+    }
+
+    fn refresh(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        identity: &TestbedIdentity,
+        _delays: &UnresolvedDelays,
+        matrix: &MatrixRefresh,
+    ) -> Result<RuleEditOutcome, TestbedError> {
+        let scope = self.scope(testbed.nodes());
+        refresh_on_agents(testbed, identity, scope, matrix)
+    }
+
+    fn detach(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        identity: &TestbedIdentity,
+        _delays: Option<&UnresolvedDelays>,
+        stay: Duration,
+    ) -> Result<OperationReport, TestbedError> {
+        keep_for(testbed, identity, stay)
+    }
+
+    fn replay_storage(
+        &self,
+        _nodes: &[Node],
+        _timelines: &dyn Fn() -> Vec<ReplayRequest>,
+    ) -> Result<ReplayStorage, TestbedError> {
+        Ok(ReplayStorage::Agents)
+    }
+
+    fn tracker(&mut self) -> Option<&mut dyn NodeTracker> {
+        None
+    }
+
+    fn fault_witness(&mut self) -> Option<&mut dyn FaultWitness> {
+        Some(self)
+    }
+}
+
+impl FaultWitness for LabAdapter {
     fn evidence(
         &mut self,
         _testbed: &mut dyn Testbed,
@@ -97,30 +210,8 @@ impl TestbedAdapter for LabAdapter {
         }))
     }
 
-    fn survey(&self) -> Result<AdapterStatus, TestbedError> {
-        let failures: Vec<String> = program_control::list(&self.name)?
-            .into_iter()
-            .filter(|program| program.state == program_control::ProgramState::Ended)
-            .filter_map(|program_control::ProgramStatus { program: name, node, exit_code, .. }| {
-                let code = exit_code.filter(|code| *code != 0)?;
-                let remedy = longhaul_core::remedy::for_exit_code(code);
-                Some(format!("program `{name}` on `{node}` has ended with exit code {code}{remedy}; see `longhaul lab programs`"))
-            })
-            .collect();
-        Ok(AdapterStatus {
-            has_failed: !failures.is_empty(),
-            kept: failures,
-            ..AdapterStatus::default()
-        })
-    }
-
-    fn claim(
-        &mut self,
-        _testbed: &mut dyn Testbed,
-        holder: &DelayHolder,
-    ) -> Result<(), TestbedError> {
-        self.lock = TestbedLock::acquire("lab", &self.name, holder, LockOwnerSettings::default())?;
-        Ok(())
+    fn announce_step(&mut self, outage: Option<usize>) -> Result<(), TestbedError> {
+        FaultNotice::Step { outage }.send(&mut Lab::connect(&self.name)?)
     }
 }
 

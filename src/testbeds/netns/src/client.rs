@@ -29,6 +29,7 @@ use longhaul_agent::process_control::receive_files;
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::child::{Child, Start};
 use longhaul_core::log::{self, Verbosity};
+use longhaul_core::message::Message;
 use longhaul_core::topology::{Node, NodeIndex, NodeName, lookup};
 use longhaul_core::units::Span;
 use longhaul_testbed::network_namespace::NodeNamespaces;
@@ -60,7 +61,7 @@ pub struct Lab {
     partial: Vec<u8>,
     next_id: u64,
     holder: Option<Child>,
-    uplink_warning: Option<String>,
+    uplink_warning: Option<Message>,
 }
 
 impl Lab {
@@ -190,7 +191,7 @@ impl Lab {
 
     /// Returns the warning of the uplink, if this connection has started one.
     #[doc(hidden)]
-    pub fn uplink_warning(&self) -> Option<String> {
+    pub fn uplink_warning(&self) -> Option<Message> {
         self.uplink_warning.clone()
     }
 

@@ -23,10 +23,10 @@ pub fn final_lateness_note(name: &str) -> Option<Message> {
         .spawn(move || drop(sender.send(query(&lab))))
         .or_log("cannot start a thread to count the late packets")?;
     let Ok(report) = receiver.recv_timeout(TIMEOUT) else {
-        return Some(format!(
-            "note: late packets were not counted, as the agents did not all respond within {} s",
+        return Some(Message::note(format!(
+            "late packets were not counted, as the agents did not all respond within {} s",
             TIMEOUT.as_secs()
-        ).into());
+        )));
     };
     report.or_log("cannot count the late packets")?.note()
 }

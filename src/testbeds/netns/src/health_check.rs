@@ -10,6 +10,7 @@ use super::client::unexpected;
 use super::control_protocol::{LabRequest, LabResponse};
 use super::job_evidence::LabEvidence;
 use super::program_control::{self, ControlRequest, ProgramStatus, RecoveryState};
+use longhaul_core::message::Message;
 use longhaul_network::intended::FaultCommand;
 use longhaul_testbed::evidence::FaultRecord;
 use longhaul_testbed::port::DelayGap;
@@ -65,16 +66,16 @@ impl Lab {
 
     /// Returns a warning for each server that other nodes cannot reach.
     #[doc(hidden)]
-    pub fn loopback_warnings(&mut self) -> Result<Vec<String>, TestbedError> {
+    pub fn loopback_warnings(&mut self) -> Result<Vec<Message>, TestbedError> {
         match self.exchange(LabRequest::LoopbackServers)? {
             LabResponse::LoopbackServers(servers) => Ok(servers
                 .into_iter()
                 .filter_map(|(node, address)| {
-                    Some(format!(
-                        "warning: a server on `{}` {}",
+                    Some(Message::warning(format!(
+                        "a server on `{}` {}",
                         self.nodes().get(node)?.name,
                         super::port_forward::describe_loopback(address)
-                    ))
+                    )))
                 })
                 .collect()),
             other => Err(unexpected(other)),
@@ -192,9 +193,9 @@ impl LabHealthChecker {
     }
 
     /// Describes what polling can miss. Many servers have a Unix socket, so this is no warning.
-    pub fn polling_note(&self) -> Option<String> {
+    pub fn polling_note(&self) -> Option<Message> {
         let note = self.evidence.crossings.polling_note.as_ref()?;
-        Some(format!("note: {note}"))
+        Some(Message::note(note))
     }
 
     fn new_crashes(&mut self) -> Vec<String> {

@@ -2,6 +2,7 @@
 
 use super::wrapper_lab::is_wrapper_lab;
 use super::{Lab, registry};
+use longhaul_core::message::Message;
 use longhaul_testbed::enclosing_job::LAB_VARIABLE;
 use longhaul_testbed::node_marker::enclosing_lab;
 use longhaul_testbed::{ErrorKind, TestbedError};
@@ -91,7 +92,7 @@ fn connect(name: &str, reason: &str) -> Result<Lab, TestbedError> {
 
 /// Checks whether a lab may start here. On a node of another lab, that is an error if either
 /// belongs to a test, and otherwise gives a warning.
-pub fn check_nesting(is_for_test: bool) -> Result<Option<String>, TestbedError> {
+pub fn check_nesting(is_for_test: bool) -> Result<Option<Message>, TestbedError> {
     let Some(outer) = enclosing_lab() else {
         return Ok(None);
     };
@@ -102,7 +103,7 @@ pub fn check_nesting(is_for_test: bool) -> Result<Option<String>, TestbedError> 
     if is_for_test || is_temporary(outer) {
         return Err(format!("{problem}; use that lab, which commands here select by default, or run the tests outside it").into());
     }
-    Ok(Some(format!("warning: {problem}")))
+    Ok(Some(Message::warning(problem)))
 }
 
 /// Returns a unique name for a lab that lasts as long as this command.

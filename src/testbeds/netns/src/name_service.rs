@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use super::addressing;
 use super::program::BindMount;
 use super::proxy_exceptions::is_proxy_variable;
+use longhaul_core::message::Message;
 use longhaul_core::topology::Node;
 
 const SOURCES: &str = "/etc/nsswitch.conf";
@@ -30,27 +31,27 @@ pub(super) fn has_address_order() -> bool {
 }
 
 /// Returns a warning if there is no hosts file to mount over, as in a minimal image.
-pub(super) fn missing_hosts_warning() -> Option<String> {
+pub(super) fn missing_hosts_warning() -> Option<Message> {
     (!Path::new(HOSTS).is_file()).then(|| {
-        format!(
-            "warning: the nodes' names do not resolve, because this machine has no {HOSTS}; create \
+        Message::warning(format!(
+            "the nodes' names do not resolve, because this machine has no {HOSTS}; create \
              the file"
-        )
+        ))
     })
 }
 
 /// Returns notes on what keeps nodes from being reached by name, and on changes to the environment
 /// of their programs.
-pub fn name_notes() -> Vec<String> {
+pub fn name_notes() -> Vec<Message> {
     let mut notes = Vec::from_iter(missing_hosts_warning());
     let mut variables = std::env::vars_os().filter(|(_, value)| !value.is_empty());
     if let Some((name, _)) = variables.find(|(name, _)| is_proxy_variable(&name.to_string_lossy()))
     {
-        notes.push(format!(
-            "note: {} is set, so programs on nodes get the nodes in no_proxy and NO_PROXY; a script \
+        notes.push(Message::note(format!(
+            "{} is set, so programs on nodes get the nodes in no_proxy and NO_PROXY; a script \
              that sets a proxy of its own must unset both",
             name.display()
-        ));
+        )));
     }
     notes
 }

@@ -19,6 +19,7 @@ use super::uplink_error::UplinkError;
 use super::{name_servers, uplink_pasta};
 use longhaul_core::child::{Child, Start};
 use longhaul_core::log::{OrLog, Verbosity};
+use longhaul_core::message::{Message, Role};
 use longhaul_tc::netlink::Connection;
 use longhaul_tc::netlink::link::{self, VethEnd};
 use longhaul_tc::nftables::{Table, TableLifetime};
@@ -49,7 +50,7 @@ impl HostNetworkAccess {
 
 /// Starts the process that connects a lab to the host's network, and waits until it is connected.
 /// Returns a warning if the connection is limited.
-pub fn start(lab: &str) -> Result<Option<String>, UplinkError> {
+pub fn start(lab: &str) -> Result<Option<Message>, UplinkError> {
     let mut command = longhaul_testbed::own_process::own_program();
     command
         .args([UPLINK_COMMAND, lab])
@@ -65,7 +66,9 @@ pub fn start(lab: &str) -> Result<Option<String>, UplinkError> {
             "cannot read from the helper process for outside access",
         ))?;
     }
-    longhaul_core::json::from_str(&message).unwrap_or(Err(UplinkError::HelperExited))
+    let report: Result<Option<String>, _> =
+        longhaul_core::json::from_str(&message).unwrap_or(Err(UplinkError::HelperExited));
+    Ok(report?.map(|warning| Message::new(Role::Warning, warning)))
 }
 
 /// A guard that keeps the gateway connected.

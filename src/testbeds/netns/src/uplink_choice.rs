@@ -11,6 +11,7 @@ use super::uplink_error::UplinkError;
 use super::uplink_pasta::PASTA;
 use longhaul_core::child::bounded_command::{self, StdinSource};
 use longhaul_core::log::OrLog;
+use longhaul_core::message::Message;
 
 /// Start of the name of the machine's interface to a lab.
 pub(super) const INTERFACE_PREFIX: &str = "lhlab";
@@ -53,18 +54,18 @@ impl Firewall {
         drops.then_some(Self::Nftables)
     }
 
-    pub fn warning(self) -> String {
+    pub fn warning(self) -> Message {
         let rules = match self {
             Self::Iptables => {
                 "iptables -I FORWARD -i lhlab+ -j ACCEPT; iptables -I FORWARD -o lhlab+ -j ACCEPT"
             }
             Self::Nftables => "accept the interfaces `lhlab*` in nftables or firewalld",
         };
-        format!(
-            "warning: this machine's firewall drops forwarded packets, so connections to the \
+        Message::warning(format!(
+            "this machine's firewall drops forwarded packets, so connections to the \
              outside may time out; provide a working `pasta` (package `passt`), or allow them: \
              {rules}"
-        )
+        ))
     }
 }
 

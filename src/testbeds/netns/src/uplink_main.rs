@@ -13,6 +13,7 @@ use super::uplink_error::UplinkError;
 use super::uplink_pasta::no_relay_warning;
 use super::wrapper_lab::is_wrapper_lab;
 use longhaul_agent::process_control::leave_starter;
+use longhaul_core::message::Message;
 use longhaul_testbed::network_namespace::{NodeNamespaces, run_in};
 
 /// Runs an uplink until its lab ends, and returns an exit code.
@@ -42,7 +43,7 @@ pub fn main(lab: Option<&str>) -> i32 {
 }
 
 /// Connects the lab, and also returns a warning if the connection is limited.
-fn connect(name: &str) -> Result<(Uplink, Lab, Option<String>), UplinkError> {
+fn connect(name: &str) -> Result<(Uplink, Lab, Option<Message>), UplinkError> {
     let mut lab = Lab::connect(name)?;
     let gateway = lab.gateway()?;
     let uplink = Uplink::connect(&gateway)?;
@@ -50,7 +51,7 @@ fn connect(name: &str) -> Result<(Uplink, Lab, Option<String>), UplinkError> {
     let warning = if matches!(uplink, Uplink::Pasta(_)) && !is_wrapper_lab(&lab) {
         relay_tcp(&gateway)
             .err()
-            .map(|error| format!("warning: {}", no_relay_warning(&error)))
+            .map(|error| Message::warning(no_relay_warning(&error)))
     } else {
         uplink.firewall().map(Firewall::warning)
     };

@@ -3,7 +3,6 @@
 use std::any::Any;
 use std::time::Duration;
 
-use crate::layout::HostLayout;
 use crate::real_delays::PathBaselines;
 use crate::{MeasurementStart, TestbedError};
 use longhaul_agent::hold_request::DelayHolder;
@@ -41,11 +40,6 @@ pub trait Sessions: Any {
 
     /// Makes the agents keep the latency of these paths with their next rows.
     fn keep_baselines(&mut self, baselines: PathBaselines);
-}
-
-/// A testbed whose agents remember its members, so that any machine can name any subset of them.
-pub trait MemberHosts {
-    fn layout(&self) -> &HostLayout;
 }
 
 /// A testbed that takes part in scheduling its probes.

@@ -1,5 +1,6 @@
 //! The TCP settings that are in force on the nodes.
 
+use longhaul_core::message::Message;
 use longhaul_network::intended::{BufferSize, TcpSettings};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -54,10 +55,15 @@ impl fmt::Display for EffectiveTcpSettings {
 pub fn unapplied_tcp_note(
     wanted: &TcpSettings,
     in_force: Option<&EffectiveTcpSettings>,
-) -> Option<String> {
+) -> Option<Message> {
     match in_force {
-Some(state) if !state.satisfies(wanted) => Some(format!("note: `tcp:` only applies when a lab starts, and was ignored; this lab started with {state}")),
-None if !wanted.is_empty() => Some("note: `tcp:` only applies when a lab starts, and was ignored; use sysctl to change the TCP \
-     settings of these nodes".to_owned()),
-_ => None, }
+        Some(state) if !state.satisfies(wanted) => Some(Message::note(format!(
+            "`tcp:` only applies when a lab starts, and was ignored; this lab started with {state}"
+        ))),
+        None if !wanted.is_empty() => Some(Message::note(
+            "`tcp:` only applies when a lab starts, and was ignored; use sysctl to change the TCP \
+     settings of these nodes",
+        )),
+        _ => None,
+    }
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::phrases::pluralize;
 use longhaul_agent::protocol::NodeStatus;
-use longhaul_core::message::{Message, Role};
+use longhaul_core::message::Message;
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_core::units::Delay;
 use longhaul_tc::line::{CpuPriority, Lateness};
@@ -38,13 +38,26 @@ impl LatenessReport {
 
     /// Returns a note if a line was overloaded. It is a detail if the delays dwarf the lateness.
     pub fn note(&self) -> Option<Message> {
+        self.message(Message::note)
+    }
+
+    /// Like [`note`](Self::note), for a command whose notes would go unnoticed.
+    pub fn warning(&self) -> Option<Message> {
+        self.message(Message::warning)
+    }
+
+    fn message(&self, if_it_matters: fn(String) -> Message) -> Option<Message> {
         let negligible =
             self.shortest_delay.unwrap_or(Delay::ZERO).as_nanos() / 100 * NEGLIGIBLE_PERCENT;
         let matters = self.lateness.dropped > 0
             || self.lateness.slowed > 0
             || self.lateness.mean().as_nanos() > negligible;
-        let role = if matters { Role::Note } else { Role::Detail };
-        Some(Message::new(role, self.text()?))
+        let text = self.text()?;
+        Some(if matters {
+            if_it_matters(text)
+        } else {
+            Message::note(text).into_detail()
+        })
     }
 
     fn text(&self) -> Option<String> {
@@ -71,7 +84,7 @@ impl LatenessReport {
         }
         (!findings.is_empty()).then(|| {
             format!(
-                "note: the emulation could not keep up: {}; {remedy}",
+                "the emulation could not keep up: {}; {remedy}",
                 findings.join(", and ")
             )
         })
@@ -87,7 +100,7 @@ impl LatenessReport {
             "dropped": lateness.dropped,
             "slowed": lateness.slowed > 0,
             "priority": lateness.priority,
-            "note": self.text(),
+            "note": self.text().map(Message::note),
         })
     }
 }
@@ -148,6 +161,7 @@ impl LatenessLedger {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use longhaul_core::message::Role;
     use longhaul_core::units::Span;
 
     fn lateness(late: u64, overloads: u64) -> Lateness {

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use crate::phrases::first_items;
 use longhaul_agent::host_protocol::{HostSettings, Survey};
+use longhaul_core::message::Message;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_shaping::{PacketSelector, PortRange, PortSide, ProtocolPorts, TransportProtocol};
 use std::net::SocketAddr;
@@ -46,7 +47,7 @@ pub struct HostLayout {
     pub observed: BTreeMap<NodeIndex, BTreeSet<IpAddr>>,
     /// The reason why delays must not be added.
     pub obstacle: Option<String>,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Message>,
 }
 
 impl HostView {
@@ -265,7 +266,7 @@ impl HostLayout {
     }
 
     /// Returns a warning for each member that routes, as it selects packets by their destination.
-    pub fn router_warnings(&self) -> Vec<String> {
+    pub fn router_warnings(&self) -> Vec<Message> {
         let mut clients: BTreeMap<NodeIndex, BTreeSet<String>> = BTreeMap::new();
         for (node, host) in self.hosts.iter().enumerate() {
             for router in self
@@ -275,9 +276,17 @@ impl HostLayout {
                 clients.entry(router).or_default().insert(host.name.clone());
             }
         }
-        clients.into_iter().map(|(router, names)| format!(
-                "warning: `{}` is the router of {}, so the delays and cuts of its paths also hit \
-                 the packets that it forwards to them", self.hosts[router].name, first_items(names))).collect()
+        clients
+            .into_iter()
+            .map(|(router, names)| {
+                Message::warning(format!(
+                    "`{}` is the router of {}, so the delays and cuts of its paths also hit \
+                 the packets that it forwards to them",
+                    self.hosts[router].name,
+                    first_items(names)
+                ))
+            })
+            .collect()
     }
 
     /// Describes what is impaired, as in `10.10.1.1 on eth1, 203.0.113.1 (public)`.

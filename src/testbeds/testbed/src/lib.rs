@@ -55,9 +55,7 @@ mod testbed;
 pub mod transaction;
 pub mod user_account;
 
-pub use abilities::{
-    ContainerChange, MemberHosts, NodeEvent, ProbePlanner, Sessions, Standalone, WaitForEndFn,
-};
+pub use abilities::{ContainerChange, NodeEvent, ProbePlanner, Sessions, Standalone, WaitForEndFn};
 pub use apply::{backends_in_words, netem_caveats};
 pub use error::{ErrorKind, TestbedError};
 pub use node_operations::{NodeFailure, OperationError};
@@ -65,7 +63,7 @@ pub use path_measurement::{MeasureOptions, MeasurementData, MeasurementStart};
 pub use reachability::Reachability;
 pub use reachable_nodes::ReachableNodes;
 pub use replay::{NodeReplayResult, ReplayAcceptance, ReplayStart};
-pub use testbed::{Connectivity, NodeResponses, NodeRole, NodeState, Testbed};
+pub use testbed::{AgentFacts, Connectivity, NodeResponses, NodeRole, NodeState, Testbed};
 
 use std::time::Duration;
 

@@ -1,5 +1,7 @@
 //! Counts and lists in messages.
 
+use longhaul_core::message::Message;
+
 /// Formats a count with the right grammatical number, as in `3 packets were lost` and `1 packet was
 /// lost`. `what` must begin with a plural noun.
 pub fn pluralize(count: u64, what: &str) -> String {
@@ -32,11 +34,11 @@ pub fn first_items(items: impl IntoIterator<Item = String>) -> String {
 }
 
 /// Returns a note on the paths between this number of hosts without an agent, if there are any.
-pub fn agentless_note(hosts: usize) -> Option<String> {
+pub fn agentless_note(hosts: usize) -> Option<Message> {
     (hosts > 1).then(|| {
-        format!(
-            "note: {hosts} hosts have only an `address` and no agent, so the paths between them are \
+        Message::note(format!(
+            "{hosts} hosts have only an `address` and no agent, so the paths between them are \
              neither delayed nor measured"
-        )
+        ))
     })
 }

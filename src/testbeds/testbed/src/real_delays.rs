@@ -173,11 +173,14 @@ impl RealDelays {
 
     pub fn note(&self) -> Option<Message> {
         let longest = self.samples.iter().filter_map(|sample| sample.rtt).max()?;
-        Some(Message::context(format!(
-            "note: the hosts' own latency, measured before the delays were applied, is subtracted \
+        Some(
+            Message::note(format!(
+                "the hosts' own latency, measured before the delays were applied, is subtracted \
              (round trips of up to {:.1} ms)",
-            longest.as_millis_f64()
-        )))
+                longest.as_millis_f64()
+            ))
+            .into_context(),
+        )
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::abilities::{MemberHosts, ProbePlanner, Sessions, Standalone};
+use crate::abilities::{ProbePlanner, Sessions, Standalone};
 use crate::layout::HostLayout;
 use crate::{OperationError, Reachability, TestbedError};
 use longhaul_agent::protocol::{Request, Response};
@@ -24,6 +24,10 @@ pub trait Testbed: Send {
 
     /// Sends requests to several nodes concurrently and waits for all responses.
     fn ask(&mut self, requests: Vec<(NodeIndex, Request)>) -> Result<NodeResponses, TestbedError>;
+
+    fn agents(&self) -> AgentFacts {
+        AgentFacts::default()
+    }
 
     fn role(&self, _node: NodeIndex) -> NodeRole {
         NodeRole::Agent
@@ -67,13 +71,26 @@ pub trait Testbed: Send {
         None
     }
 
-    fn member_hosts(&self) -> Option<&dyn MemberHosts> {
+    /// Returns the networks between the nodes, if their agents look them up.
+    fn layout(&self) -> Option<&HostLayout> {
         None
     }
 
     fn probe_planner(&mut self) -> Option<&mut dyn ProbePlanner> {
         None
     }
+}
+
+/// The properties that all agents of a testbed have.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct AgentFacts {
+    /// True if each stores the members, its own rules and the end of its delays. Any machine can
+    /// then name any subset of the nodes.
+    pub remember_members: bool,
+    /// True if a silent peer prolongs their measurements.
+    pub await_silent_peers: bool,
+    /// True if reaching them takes a login, which a running node can refuse.
+    pub need_login: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -142,11 +159,6 @@ impl dyn Testbed + '_ {
     /// Returns `true` if delays outlast the connection that applied them.
     pub fn keeps_delays(&mut self) -> bool {
         self.standalone().is_some()
-    }
-
-    /// Returns the networks between the nodes, if their agents look them up.
-    pub fn layout(&self) -> Option<&HostLayout> {
-        self.member_hosts().map(MemberHosts::layout)
     }
 
     /// Returns the nodes that were lost since the last call, each with the reason.

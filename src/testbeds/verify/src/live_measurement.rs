@@ -12,7 +12,7 @@ use super::target_failures::{failure_lines, target_failures};
 use super::{Measurement, MeasurementListener};
 use crate::judgement::{ExpectedResults, TestbedStatus, caveat_messages, drops_note};
 use longhaul_agent::protocol::NodeStatus;
-use longhaul_core::message::{Message, labelled};
+use longhaul_core::message::Message;
 use longhaul_core::outage_cause::OutageCause;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::{Delay, Span};
@@ -182,7 +182,7 @@ pub fn measure_in_force(
         comparison = comparison.cut_short();
     }
     let mut notes = caveat_messages(&measurement.measured, measurement.faults);
-    notes.extend(labelled(judge.notes(&comparison)));
+    notes.extend(judge.notes(&comparison));
     notes.extend(own_latency_notes(testbed, &real, &comparison));
     let target_failures = target_failures(testbed.testbed());
     notes.extend(failure_lines(
@@ -193,14 +193,15 @@ pub fn measure_in_force(
     let has_changed = have_rows_changed(&before, &measurement.known);
     if comparison.verdict != Verdict::Pass {
         notes.extend(has_changed.then(|| Message::note(CHANGED_MEANWHILE)));
-        notes.extend(labelled(pacing.crowding_note(options)));
+        notes.extend(pacing.crowding_note(options));
     }
     let absent = status.absent.iter();
     for failure in drift.chain(absent.map(|(node, why)| format!("missing: `{node}`: {why}"))) {
         comparison.verdict = Verdict::Fail;
         notes.push(Message::failure(failure));
     }
-    let mut details = Vec::from_iter(drops_note(&measurement.known.statuses).map(Message::context));
+    let mut details =
+        Vec::from_iter(drops_note(&measurement.known.statuses).map(Message::into_context));
     let other_networks = super::other_networks::check(
         testbed.testbed(),
         Some(&measurement.known),
@@ -212,9 +213,9 @@ pub fn measure_in_force(
     } else {
         notes.extend(other_networks);
     }
-    details.extend(labelled(status.notes));
+    details.extend(status.notes);
     let unknown_states = unknown_state_notes(testbed.nodes(), &before.statuses);
-    details.extend(labelled(unknown_states));
+    details.extend(unknown_states);
     let stopped = status.stopped.iter();
     details
         .extend(stopped.map(|(node, why)| Message::note(format!("`{node}` is left out: {why}"))));
@@ -269,7 +270,7 @@ fn with_exited_nodes(mut data: MeasurementData, testbed: &dyn Testbed) -> Measur
 
 /// Returns the time to wait for replies over a real network, within a round of this `period`.
 pub(super) fn real_grace(testbed: &dyn Testbed, period: Option<Span>) -> Span {
-    let parts = if testbed.member_hosts().is_some() {
+    let parts = if testbed.agents().await_silent_peers {
         // An agent awaits a silent peer for up to two and a half times as long.
         5
     } else if testbed.has_targets() {
@@ -284,17 +285,17 @@ pub(super) fn real_grace(testbed: &dyn Testbed, period: Option<Span>) -> Span {
 }
 
 /// Returns notes on the nodes that have no known delays, but may be impaired all the same.
-fn unknown_state_notes(nodes: &[Node], statuses: &[NodeStatus]) -> Vec<String> {
+fn unknown_state_notes(nodes: &[Node], statuses: &[NodeStatus]) -> Vec<Message> {
     nodes
         .iter()
         .zip(statuses)
         .filter(|(_, status)| status.backend.is_none())
         .filter_map(|(node, status)| {
-            Some(format!(
-                "note: `{}`: {}",
+            Some(Message::note(format!(
+                "`{}`: {}",
                 node.name,
                 status.differences.first()?
-            ))
+            )))
         })
         .collect()
 }
@@ -395,22 +396,24 @@ impl LiveJudge<'_> {
     }
 
     /// Returns notes on what was judged, and on likely causes of failures.
-    fn notes(&self, comparison: &DelayComparison) -> Vec<String> {
+    fn notes(&self, comparison: &DelayComparison) -> Vec<Message> {
         let mut notes = Vec::new();
         let paths = &comparison.paths;
         if !self.judges_delays && paths.iter().any(|path| path.from != paths[0].from) {
-            notes.push("note: no delays are applied, so only reachability is judged".to_owned());
+            notes.push(Message::note(
+                "no delays are applied, so only reachability is judged",
+            ));
         }
         let queued = self.behind_queues(comparison, |path| {
             is_too_slow(path) || path.cause == Some(VerdictReason::Lost)
         });
         if let Some(wait) = queued.values().max() {
-            notes.push(format!(
-                "note: on {} of the failed paths, other traffic can fill a queue and hold probes for \
+            notes.push(Message::note(format!(
+                "on {} of the failed paths, other traffic can fill a queue and hold probes for \
                  up to {}; measure while the paths are idle",
                 queued.len(),
                 Span::from_millis(wait.as_nanos() / 1_000_000)
-            ));
+            )));
         }
         notes
     }

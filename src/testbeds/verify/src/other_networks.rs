@@ -50,7 +50,7 @@ pub(super) fn check(
     comparison: &mut DelayComparison,
     ipv6: bool,
 ) -> Result<Vec<Message>, TestbedError> {
-    if testbed.member_hosts().is_none() || comparison.interrupted {
+    if testbed.layout().is_none() || comparison.interrupted {
         return Ok(Vec::new());
     }
     let rows: Vec<Option<Row>> = match status {
@@ -82,9 +82,9 @@ pub(super) fn check(
     }
     let replies = ping::run(testbed, &addresses, longest);
     if current_rows(testbed)? != rows {
-        return Ok(vec![
-            "other networks: not judged, as the hosts or their delays changed meanwhile".into(),
-        ]);
+        return Ok(vec![Message::result(
+            "other networks: not judged, as the hosts or their delays changed meanwhile",
+        )]);
     }
     let replies = replies?;
     let mut failed = BTreeSet::new();
@@ -127,26 +127,30 @@ pub(super) fn check(
         "other networks: {confirmed} of {} round trips to further addresses have at least their delays",
         targets.len()
     ))];
-    for (heading, paths) in [
-        (
-            "FAIL: round trips that bypass the delays (for a tunnel, use --interface)",
-            bypassed,
-        ),
-        (
-            "FAIL: a member that forwards these adds its own delays (leave it out of the list)",
-            forwarded,
-        ),
-        ("note: not proven, as pings get no reply", silent),
-        (
-            "note: round trips of twice their delays or more, with the network's own latency",
-            slow,
-        ),
-    ] {
-        if !paths.is_empty() {
-            notes.push(format!("{heading}: {}", first_items(paths)).into());
-        }
-    }
+    notes.extend(findings([bypassed, forwarded, silent, slow]));
     Ok(notes)
+}
+
+/// Describes the round trips that are bypassed, forwarded, silent and slow, in that order.
+fn findings(round_trips: [Vec<String>; 4]) -> impl Iterator<Item = Message> {
+    let headings = [
+        Message::failure(
+            "FAIL: round trips that bypass the delays (for a tunnel, use --interface)",
+        ),
+        Message::failure(
+            "FAIL: a member that forwards these adds its own delays (leave it out of the list)",
+        ),
+        Message::note("not proven, as pings get no reply"),
+        Message::note("round trips of twice their delays or more, with the network's own latency"),
+    ];
+
+    headings
+        .into_iter()
+        .zip(round_trips)
+        .filter(|(_, paths)| !paths.is_empty())
+        .map(|(heading, paths)| {
+            Message::new(heading.role, format!("{heading}: {}", first_items(paths)))
+        })
 }
 
 fn targets_on(

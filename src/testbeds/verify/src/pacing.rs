@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 use longhaul_measure::{ProbedPath, Tolerance, paths_per_limiter, probe_length};
@@ -31,7 +32,7 @@ impl Pacing<'_> {
     }
 
     /// Returns a note if probes at this interval can meet on a slow link, and so fail their paths.
-    pub(super) fn crowding_note(&self, options: MeasureOptions) -> Option<String> {
+    pub(super) fn crowding_note(&self, options: MeasureOptions) -> Option<Message> {
         let needed = self.plan(options).1;
         let nodes = self.network.paths.len().isqrt();
         let schedule = MeasureOptions {
@@ -40,12 +41,12 @@ impl Pacing<'_> {
         }
         .schedule(nodes);
         (needed > options.interval).then(|| {
-            format!(
-                "note: probes {} apart can wait for each other on the slowest links, which fails \
+            Message::note(format!(
+                "probes {} apart can wait for each other on the slowest links, which fails \
                  correct paths; --interval {needed} avoids that, and takes about {} s",
                 options.interval,
                 schedule.as_duration().as_secs().max(1)
-            )
+            ))
         })
     }
 
@@ -218,7 +219,7 @@ mod tests {
             interval: Span::from_millis(8),
             ..options
         });
-        let note = pacing.crowding_note(many).unwrap_or_default();
+        let note = pacing.crowding_note(many).unwrap().text;
         assert!(
             note.contains(&format!("--interval {}", options.interval)),
             "{note}"

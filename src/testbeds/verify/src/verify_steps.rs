@@ -8,7 +8,7 @@ use super::{
 };
 use crate::judgement::TestbedStatus;
 use longhaul_agent::protocol::ApplyOutcome;
-use longhaul_core::message::{Message, labelled};
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Span};
 use longhaul_matrix::DelayMatrix;
@@ -115,7 +115,7 @@ pub(super) fn check_surroundings(
     outcome: &mut MeasurementOutcome,
 ) -> Result<Vec<Message>, TestbedError> {
     let status = testbed.survey()?;
-    let mut notes: Vec<_> = labelled(status.notes).collect();
+    let mut notes = status.notes;
     notes.extend(super::other_networks::check(
         testbed.testbed(),
         None,
@@ -129,15 +129,15 @@ pub(super) fn check_surroundings(
             tolerance: settings.tolerance,
             is_interval_fixed: settings.is_interval_fixed,
         };
-        notes.extend(labelled(pacing.crowding_note(MeasureOptions {
+        notes.extend(pacing.crowding_note(MeasureOptions {
             interval: outcome.interval,
             ..settings.probes
-        })));
+        }));
     }
 
     for (node, why) in status.absent {
         outcome.comparison.verdict = Verdict::Fail;
-        notes.push(format!("missing: `{node}`: {why}").into());
+        notes.push(Message::failure(format!("missing: `{node}`: {why}")));
     }
     Ok(notes)
 }

@@ -13,6 +13,7 @@ use crate::{
     DELAYS_KIND, DELAYS_PLURAL, GROUP, NodeDelaysSpec, UnvalidatedNodeDelays, VERSION, instant,
 };
 use longhaul_agent::earlier_form;
+use longhaul_core::message::results;
 use longhaul_core::topology::Node;
 use longhaul_shaping::{Backend, BackendChoice, Row, RowPath};
 use longhaul_testbed::port::{DelayExpiry, OperationReport};
@@ -124,7 +125,7 @@ impl NodeDelaysClient<'_> {
 
         let found = self.wait_for_agents()?;
         Ok(OperationReport {
-            lines: lines(&found),
+            lines: results(lines(&found)).collect(),
             is_success: found.len() == self.nodes.len() && !found.iter().any(has_failed),
         })
     }

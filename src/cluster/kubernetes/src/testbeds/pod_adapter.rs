@@ -1,5 +1,7 @@
 //! The testbed adapter for selected pods, once sessions with their agents are open.
 
+mod tracking;
+
 use super::background_lookup::BackgroundLookup;
 use super::pod_delays_objects::PodDelaysObject;
 use super::pod_delays_store::{outdated_agents, validated};
@@ -13,16 +15,19 @@ use crate::service_ports::map_cluster_ips;
 use crate::{PodError, RegionPod, cluster_ip_delays};
 use longhaul_agent::protocol::ReplayRequest;
 use longhaul_agent_client::HostTestbed;
-use longhaul_core::log::OrLog;
+use longhaul_core::message::Message;
 use longhaul_core::topology::{Node, NodeName};
-use longhaul_network::intended::{Expiry, IntendedNetwork, LookupNode, Regions, RuleChange, Rules};
+use longhaul_network::intended::{
+    Expiry, IntendedNetwork, LookupNode, NameScope, Regions, RuleChange, Rules,
+};
 use longhaul_shaping::Row;
 use longhaul_testbed::port::{
-    AdapterStatus, ConnectPurpose, DelayHolder, MonitorEvent, ReplayStorage, RuleEditOutcome,
-    TestbedAdapter, TestbedIdentity, in_order, mismatch, refuse_node_settings, regions_of,
-    wait_for_hold,
+    AdapterStatus, ClaimKind, ConnectPurpose, DelayHolder, FaultWitness, MonitorEvent,
+    NamesInFiles, NodeTracker, OperationReport, ReplayStorage, RuleEditOutcome, TestbedAdapter,
+    TestbedFacts, TestbedIdentity, UnresolvedDelays, agent_rules, in_order, keep_for, mismatch,
+    refresh_on_agents, refuse_node_settings, regions_of, wait_for_hold,
 };
-use longhaul_testbed::transaction::{AgentStore, RuleEdit, commit};
+use longhaul_testbed::transaction::{AgentStore, MatrixRefresh, RuleEdit, commit};
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 use serde_json::json;
 use std::cell::RefCell;
@@ -55,7 +60,7 @@ pub(super) struct PodTestbedAdapter {
     can_keep_rules: bool,
     can_reject: bool,
     /// Warnings about Services, collected when a region table was last mapped onto the pods.
-    caveats: RefCell<Option<Vec<String>>>,
+    caveats: RefCell<Option<Vec<Message>>>,
     new_nodes: NewNodeTracker,
     next_rule_check: Instant,
     /// The rules for which the cluster IPs were last rerouted.
@@ -111,9 +116,9 @@ impl PodTestbedAdapter {
         let mut network = intended.to_network();
         self.caveats.replace(Some(match frontends {
             Ok(services) => cluster_ip_delays::route(&mut network, &self.pods, &services),
-            Err(error) => vec![format!(
-                "note: requests to cluster IPs are not delayed, only their replies: {error}"
-            )],
+            Err(error) => vec![Message::note(format!(
+                "requests to cluster IPs are not delayed, only their replies: {error}"
+            ))],
         }));
         intended.with_network(network).map_err(mismatch)
     }
@@ -167,7 +172,7 @@ impl PodTestbedAdapter {
         regions: &Regions,
     ) -> Result<RuleEditOutcome, TestbedError> {
         let has_port_rules =
-            change.selects_ports() || !stored_rules(testbed)?.named_services().is_empty();
+            change.selects_ports() || !agent_rules(testbed)?.named_services().is_empty();
         let mappings = if has_port_rules {
             self.selection.port_mappings()
         } else {
@@ -204,7 +209,7 @@ impl PodTestbedAdapter {
     /// Extends the remaining rules to cluster IPs again after the agents have ended one. No agent
     /// can do that, as it takes the rows of both directions.
     fn reroute_after_expiry(&mut self, testbed: &mut dyn Testbed) -> Result<(), TestbedError> {
-        let rules = stored_rules(testbed)?;
+        let rules = agent_rules(testbed)?;
         // Any difference counts, as a rule may have come and gone since the last reading.
         if rules != self.rerouted_rules && !rules.is_empty() && rules.converging().is_empty() {
             let identity = super::pod_identity();
@@ -240,12 +245,19 @@ impl PodTestbedAdapter {
     }
 }
 
-fn stored_rules(testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
-    let statuses = testbed.statuses()?;
-    Rules::newest(statuses.iter().flatten().map(|status| &status.row)).map_err(mismatch)
-}
-
 impl TestbedAdapter for PodTestbedAdapter {
+    fn facts(&self) -> TestbedFacts {
+        TestbedFacts {
+            is_local: false,
+            has_real_network: false,
+            delays_all_addresses: false,
+            shared_links: None,
+            tcp: None,
+            names_in_files: NamesInFiles::Own,
+            advice_on_mismatch: None,
+        }
+    }
+
     fn fit(&self, table: IntendedNetwork, source: &str) -> Result<IntendedNetwork, TestbedError> {
         refuse_node_settings(&table, source)?;
         let entries = table.matrix().names();
@@ -277,10 +289,15 @@ impl TestbedAdapter for PodTestbedAdapter {
         regions_of(&members.collect::<Vec<_>>())
     }
 
+    fn scope(&self, nodes: &[Node]) -> NameScope {
+        NameScope::new(nodes, &self.regions())
+    }
+
     fn claim(
         &mut self,
         testbed: &mut dyn Testbed,
         holder: &DelayHolder,
+        _kind: ClaimKind,
     ) -> Result<(), TestbedError> {
         if let Some(OverlappingPodDelays { object, .. }) = self.active_object()? {
             let message = format!(
@@ -291,47 +308,6 @@ impl TestbedAdapter for PodTestbedAdapter {
             return Err(TestbedError::new(ErrorKind::Held, message));
         }
         wait_for_hold(testbed, holder)
-    }
-
-    fn refresh_nodes(
-        &mut self,
-        testbed: &mut Box<dyn Testbed>,
-        interval: Duration,
-    ) -> Result<(), TestbedError> {
-        let selection = self.selection.clone();
-        let mut selected = self
-            .lookup
-            .poll(&self.selection.kubectl, interval, move |kubectl| {
-                selection
-                    .with_kubectl(kubectl)
-                    .select(ConnectPurpose::Inspect)
-            })?;
-        // A known pod stays while its agent is replaced, so that this time is a gap.
-        for (pod, agent) in self.pods.iter().zip(&self.agents) {
-            if let Some(position) = selected.obstacles.iter().position(|(name, error)| {
-                *name == pod.name
-                    && matches!(error, PodError::NoAgent { node, .. } if *node == pod.node)
-            }) {
-                selected.obstacles.remove(position);
-                selected.pods.push((pod.clone(), agent.clone()));
-            }
-        }
-        // An empty selection is followed too, as probes to the old addresses would count as lost.
-        selected
-            .pods
-            .sort_by(|(a, _), (b, _)| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
-        longhaul_agent_client::follow_pods(
-            &mut **testbed,
-            self.selection.pod_inventory(&selected)?,
-        )?;
-        self.names = testbed
-            .nodes()
-            .iter()
-            .map(|node| node.name.clone())
-            .collect();
-        (self.pods, self.agents) = selected.pods.into_iter().unzip();
-        self.obstacles = selected.obstacles;
-        Ok(())
     }
 
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
@@ -355,7 +331,7 @@ impl TestbedAdapter for PodTestbedAdapter {
         Ok(status)
     }
 
-    fn notes(&self, _rows: &[Row]) -> Vec<String> {
+    fn notes(&self, _rows: &[Row]) -> Vec<Message> {
         let Some(caveats) = self.caveats.borrow().clone() else {
             return Vec::new();
         };
@@ -364,7 +340,19 @@ impl TestbedAdapter for PodTestbedAdapter {
             "only the {count} pods that are running now get network delays; use `--for 2h` to \
              include pods that start later"
         );
-        [held].into_iter().chain(caveats).collect()
+        [Message::result(held)].into_iter().chain(caveats).collect()
+    }
+
+    fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
+        if let Some(OverlappingPodDelays { object, .. }) = self.active_object()? {
+            return Ok(ValidatedPodDelays::read(&object.json)
+                .map(|mut task| {
+                    task.expire_rules(SystemTime::now());
+                    task.rules
+                })
+                .unwrap_or_default());
+        }
+        agent_rules(testbed)
     }
 
     fn change(
@@ -416,6 +404,27 @@ impl TestbedAdapter for PodTestbedAdapter {
         Ok(outcome)
     }
 
+    fn refresh(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        identity: &TestbedIdentity,
+        _delays: &UnresolvedDelays,
+        matrix: &MatrixRefresh,
+    ) -> Result<RuleEditOutcome, TestbedError> {
+        let scope = self.scope(testbed.nodes());
+        refresh_on_agents(testbed, identity, scope, matrix)
+    }
+
+    fn detach(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        identity: &TestbedIdentity,
+        _delays: Option<&UnresolvedDelays>,
+        stay: Duration,
+    ) -> Result<OperationReport, TestbedError> {
+        keep_for(testbed, identity, stay)
+    }
+
     fn replay_storage(
         &self,
         _nodes: &[Node],
@@ -425,40 +434,11 @@ impl TestbedAdapter for PodTestbedAdapter {
         Ok(ReplayStorage::Unavailable(why.to_owned()))
     }
 
-    fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
-        if let Some(OverlappingPodDelays { object, .. }) = self.active_object()? {
-            return Ok(ValidatedPodDelays::read(&object.json)
-                .map(|mut task| {
-                    task.expire_rules(SystemTime::now());
-                    task.rules
-                })
-                .unwrap_or_default());
-        }
-        stored_rules(testbed)
+    fn tracker(&mut self) -> Option<&mut dyn NodeTracker> {
+        Some(self)
     }
 
-    fn maintain(
-        &mut self,
-        testbed: &mut Box<dyn Testbed>,
-    ) -> Result<Vec<MonitorEvent>, TestbedError> {
-        let started = Instant::now();
-        if started >= self.next_rule_check {
-            self.reroute_after_expiry(&mut **testbed)
-                .or_log("cannot update the delays of cluster IPs");
-            self.next_rule_check =
-                Instant::now() + RULE_CHECK_INTERVAL.max(started.elapsed() * RULE_CHECK_RATIO);
-        }
-        self.watch(false)
-    }
-
-    fn find_newcomers(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
-        self.watch(is_final)
-    }
-
-    fn settle(
-        &mut self,
-        _testbed: &mut Box<dyn Testbed>,
-    ) -> Result<Vec<MonitorEvent>, TestbedError> {
-        self.watch(true)
+    fn fault_witness(&mut self) -> Option<&mut dyn FaultWitness> {
+        None
     }
 }

@@ -9,6 +9,7 @@ use crate::kubectl::{Kubectl, KubectlError, RejectionReason, default_if, text};
 use crate::pod_delays_state::PodDelaysState;
 use crate::pod_delays_validation::{ValidatedPodDelays, namespaces};
 use crate::{GROUP, NodeState, POD_DELAYS_KIND, POD_DELAYS_PLURAL, RegionPod};
+use longhaul_core::message::{Message, results};
 use longhaul_core::shell_quoting::quoted;
 use longhaul_rescheduler::cluster::{Condition, PartialObject};
 use longhaul_testbed::TestbedError;
@@ -241,9 +242,9 @@ impl PodDelaysObject {
     }
 
     /// Describes the object's delays for the user.
-    pub(super) fn lines(&self) -> Vec<String> {
+    pub(super) fn lines(&self) -> Vec<Message> {
         let Ok(task) = ValidatedPodDelays::read(&self.json) else {
-            return self.problems();
+            return results(self.problems()).collect();
         };
         let labels = self.labels();
         let end = task.end.map_or_else(
@@ -251,33 +252,33 @@ impl PodDelaysObject {
             |end| humantime::format_rfc3339_seconds(end).to_string(),
         );
         if task.has_expired(SystemTime::now()) {
-            return vec![format!(
+            return vec![Message::result(format!(
                 "the network delays of pods matching `{labels}` ended at {end}"
-            )];
+            ))];
         }
         if task.is_suspended {
-            return vec![format!(
+            return vec![Message::result(format!(
                 "the network delays of pods matching `{labels}` are suspended ({self})"
-            )];
+            ))];
         }
         let delayed: usize = self.states().iter().map(|(_, state)| state.delayed).sum();
-        let mut lines = vec![format!(
+        let mut lines = vec![Message::result(format!(
             "pods matching `{labels}` have network delays until {end} ({delayed} pods now; new \
              pods get them too)"
-        )];
-        lines.extend(self.problems());
+        ))];
+        lines.extend(results(self.problems()));
         let interrupted = self
             .condition("Interrupted")
             .filter(|condition| condition.status == "True");
-        lines.extend(interrupted.map(|condition| format!("note: {}", condition.message)));
+        lines.extend(interrupted.map(|condition| Message::note(&condition.message)));
         if !task.overrides.is_empty() {
-            lines.push("manual overrides (remove them with `longhaul set --clear`):".to_owned());
+            lines.push(Message::result(
+                "manual overrides (remove them with `longhaul set --clear`):",
+            ));
         }
-        lines.extend(
-            task.overrides
-                .iter()
-                .map(|([from, to], impairment)| format!("{from} → {to}  {impairment}")),
-        );
+        lines.extend(task.overrides.iter().map(|([from, to], impairment)| {
+            Message::result(format!("{from} → {to}  {impairment}"))
+        }));
         lines
     }
 }

@@ -14,10 +14,12 @@ use crate::pod_discovery::SelectedPods;
 use crate::{PODS, PodError, RegionPod, cluster_ip_delays};
 use longhaul_agent_client::inventory::{Host, Inventory};
 use longhaul_agent_client::{RemoteShell, connect_target, sweep_hosts};
+use longhaul_core::message::{Message, results};
+use longhaul_core::topology::NodeName;
 use longhaul_network::intended::{IntendedNetwork, LookupNode};
 use longhaul_testbed::port::{
-    CleanupOutcome, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayExpiry, OperationReport,
-    TestbedSelection, UnresolvedDelays,
+    CleanupOutcome, CleanupReport, ClusterSelection, ConnectPurpose, ConnectedTestbed,
+    DelayDeclaration, DelayExpiry, OperationReport, TestbedSelection, UnresolvedDelays,
 };
 use longhaul_testbed::refresh::RefreshOutcome;
 use longhaul_testbed::{ErrorKind, TestbedError};
@@ -53,10 +55,6 @@ impl PodSelection {
 }
 
 impl TestbedSelection for PodSelection {
-    fn missed_traffic(&self, table: &IntendedNetwork) -> Vec<String> {
-        missed_services(table, || self.port_mappings())
-    }
-
     fn members(&self) -> Result<Option<Vec<LookupNode>>, TestbedError> {
         // Rules must name regions, because an object cannot keep rules for single pods.
         Ok(Some(Vec::new()))
@@ -82,64 +80,8 @@ impl TestbedSelection for PodSelection {
         }
     }
 
-    fn declare(
-        &self,
-        delays: &UnresolvedDelays,
-        stay: Duration,
-    ) -> Result<Option<OperationReport>, TestbedError> {
-        let object = self.object(delays, DelayExpiry::Until(SystemTime::now() + stay))?;
-        let selected = self.check_regions(delays)?;
-        let has_agents = !selected.pods.is_empty();
-        for (_, error) in selected.obstacles {
-            if matches!(error, PodError::NoRegion { .. })
-                || (!has_agents && matches!(error, PodError::NoAgent { .. }))
-            {
-                return Err(error.into());
-            }
-        }
-        self.check_namespaces()?;
-        let (object, earlier) = self.place(object)?;
-        self.replace(&object, earlier.as_ref())?;
-        let (object, selected) = self.wait_for_agents(&PodDelaysObject::new(object))?;
-        let mut lines = object.lines();
-        let mut is_success = object.problems().is_empty();
-        for (_, error) in undelayable(&selected.obstacles) {
-            is_success = false;
-            let error = error.to_string();
-            if lines.iter().all(|line| !line.ends_with(&error)) {
-                lines.push(error);
-            }
-        }
-        if let (Ok(task), Ok(services)) = (ValidatedPodDelays::read(&object.json), self.frontends())
-        {
-            let pods: Vec<RegionPod> = selected.pods.into_iter().map(|(pod, _)| pod).collect();
-            lines.extend(cluster_ip_delays::route(
-                &mut task.network(&pods),
-                &pods,
-                &services,
-            ));
-        }
-        Ok(Some(OperationReport { lines, is_success }))
-    }
-
-    fn refresh_declared(
-        &self,
-        delays: &UnresolvedDelays,
-        stay: Duration,
-    ) -> Result<Option<RefreshOutcome>, TestbedError> {
-        self.refresh(delays, stay).map(Some)
-    }
-
-    fn objects(
-        &self,
-        delays: &UnresolvedDelays,
-        expiry: DelayExpiry,
-    ) -> Result<Value, TestbedError> {
-        self.object(delays, expiry)
-    }
-
     fn clear(&self) -> Result<OperationReport, TestbedError> {
-        let mut lines = self.delete_objects()?;
+        let mut lines: Vec<_> = results(self.delete_objects()?).collect();
         let selected = self.select(ConnectPurpose::Inspect)?;
         if !selected.pods.is_empty() {
             // A pod whose node has no agent needs no clearing, as delays end when the agent exits.
@@ -177,5 +119,90 @@ impl TestbedSelection for PodSelection {
             }
         }
         Ok(Some(CleanupReport { removed, ..report }))
+    }
+
+    fn cluster(&mut self) -> Option<&mut dyn ClusterSelection> {
+        Some(self)
+    }
+}
+
+impl ClusterSelection for PodSelection {
+    fn leave_out_new_nodes(
+        &mut self,
+        _in_file: &[NodeName],
+        _purpose: ConnectPurpose,
+    ) -> Result<Vec<String>, TestbedError> {
+        // Pods get the delays of their regions.
+        Ok(Vec::new())
+    }
+
+    fn missed_traffic(&self, table: &IntendedNetwork) -> Vec<String> {
+        missed_services(table, || self.port_mappings())
+    }
+
+    fn objects(
+        &self,
+        delays: &UnresolvedDelays,
+        expiry: DelayExpiry,
+    ) -> Result<Value, TestbedError> {
+        self.object(delays, expiry)
+    }
+
+    fn activity(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    fn declaration(&self) -> Option<&dyn DelayDeclaration> {
+        Some(self)
+    }
+}
+
+impl DelayDeclaration for PodSelection {
+    fn declare(
+        &self,
+        delays: &UnresolvedDelays,
+        stay: Duration,
+    ) -> Result<OperationReport, TestbedError> {
+        let object = self.object(delays, DelayExpiry::Until(SystemTime::now() + stay))?;
+        let selected = self.check_regions(delays)?;
+        let has_agents = !selected.pods.is_empty();
+        for (_, error) in selected.obstacles {
+            if matches!(error, PodError::NoRegion { .. })
+                || (!has_agents && matches!(error, PodError::NoAgent { .. }))
+            {
+                return Err(error.into());
+            }
+        }
+        self.check_namespaces()?;
+        let (object, earlier) = self.place(object)?;
+        self.replace(&object, earlier.as_ref())?;
+        let (object, selected) = self.wait_for_agents(&PodDelaysObject::new(object))?;
+        let mut lines = object.lines();
+        let mut is_success = object.problems().is_empty();
+        for (_, error) in undelayable(&selected.obstacles) {
+            is_success = false;
+            let error = error.to_string();
+            if lines.iter().all(|line| !line.text.ends_with(&error)) {
+                lines.push(Message::result(error));
+            }
+        }
+        if let (Ok(task), Ok(services)) = (ValidatedPodDelays::read(&object.json), self.frontends())
+        {
+            let pods: Vec<RegionPod> = selected.pods.into_iter().map(|(pod, _)| pod).collect();
+            lines.extend(cluster_ip_delays::route(
+                &mut task.network(&pods),
+                &pods,
+                &services,
+            ));
+        }
+        Ok(OperationReport { lines, is_success })
+    }
+
+    fn refresh_declared(
+        &self,
+        delays: &UnresolvedDelays,
+        stay: Duration,
+    ) -> Result<RefreshOutcome, TestbedError> {
+        self.refresh(delays, stay)
     }
 }

@@ -37,7 +37,7 @@ pub(super) fn connect(
     let shell = RemoteShell::Exec(exec);
     Ok(TrialNodes {
         testbed: connect_target(identity, &inventory, shell, false, |_| {
-            Box::new(FixedNodesAdapter)
+            Box::new(FixedNodesAdapter::default())
         })?,
         launcher: ProgramLauncher::Remote {
             launchers,

@@ -12,6 +12,7 @@ use super::plan_schema::LabProgramsDocument;
 use super::referenced_files::mentioned;
 use super::{ProgramsScenario, build};
 use longhaul_core::log::OrLog;
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
 use longhaul_core::yaml::Located;
@@ -89,14 +90,12 @@ impl LabPrograms {
     }
 
     /// Returns a line for each command that seems to lack `shell: true`.
-    pub fn warnings(&self) -> impl Iterator<Item = String> {
-        self.programs
-            .shell_warnings()
-            .map(|warning| format!("warning: {warning}"))
+    pub fn warnings(&self) -> impl Iterator<Item = Message> {
+        self.programs.shell_warnings().map(Message::warning)
     }
 
     /// Returns a note that names the programs for which the lab does not wait, if there are any.
-    pub(super) fn readiness_note(&self) -> Option<String> {
+    pub(super) fn readiness_note(&self) -> Option<Message> {
         let unchecked = self
             .programs
             .start
@@ -104,11 +103,11 @@ impl LabPrograms {
             .filter(|program| program.readiness.is_none());
         let names: Vec<&str> = unchecked.map(|program| &*program.name).collect();
         (!names.is_empty()).then(|| {
-            format!(
-                "note: programs without `ready` were started, but may have failed since: {}; \
+            Message::note(format!(
+                "programs without `ready` were started, but may have failed since: {}; \
              `longhaul status` reports that",
                 names.join(", ")
-            )
+            ))
         })
     }
 

@@ -14,6 +14,7 @@ use super::LabPrograms;
 use longhaul_agent::process_control::leave_starter;
 use longhaul_core::child::Start;
 use longhaul_core::log::{StartupLog, Verbosity};
+use longhaul_core::message::Message;
 use longhaul_core::storage::output_directory::{self, OutputDirectoryError};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_experiment::plan::PlanError;
@@ -85,7 +86,7 @@ pub struct ProgramsSection {
     text: String,
     programs: LabPrograms,
     stem: String,
-    pub notes: Vec<String>,
+    pub notes: Vec<Message>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -110,7 +111,7 @@ impl ProgramsSection {
             return Ok(None);
         };
         let excluded = programs.use_checkout()?;
-        let note = (!excluded.is_empty()).then(|| format!("note: these programs run on copies of the files that they name, as their user may not enter the lab file's folder: {}", excluded.join(", ")));
+        let note = (!excluded.is_empty()).then(|| Message::note(format!("these programs run on copies of the files that they name, as their user may not enter the lab file's folder: {}", excluded.join(", "))));
         Ok(Some(Self {
             file: file.to_path_buf(),
             text,

@@ -45,7 +45,7 @@ pub(super) fn to_engine(bring_up: BringUp) -> lab::RemoteConnector {
                 identity,
                 Box::new(hosts),
                 connector,
-                Box::new(FixedNodesAdapter),
+                Box::new(FixedNodesAdapter::default()),
             ),
             launcher: ProgramLauncher::Remote {
                 launchers: reach,

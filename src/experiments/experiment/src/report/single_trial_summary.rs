@@ -1,31 +1,27 @@
 //! The summary of single trials, for which means, intervals and verdicts have no meaning.
 
-use std::fmt::Write;
-
 use crate::kind_traits::TrialRecord;
 use crate::run::RunDescription;
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::OneLine;
 
 /// Lists the metrics and caveats of each trial.
-pub fn trial_summary(description: &RunDescription, records: &[TrialRecord]) -> String {
-    // Writing to a string cannot fail.
-    let mut text = String::new();
+pub fn trial_summary(description: &RunDescription, records: &[TrialRecord]) -> Vec<Message> {
+    let mut messages = Vec::new();
     for record in records {
-        let _ = writeln!(
-            text,
-            "{}, trial {}",
-            OneLine(&description.name),
-            OneLine(&record.id)
-        );
+        let [name, id] = [&description.name, &record.id].map(OneLine);
+        messages.push(Message::result(format!("{name}, trial {id}")));
+
         for metric in &description.metrics {
             let value = record
                 .metric(&metric.name)
                 .map_or_else(|| "no value".to_owned(), |value| metric.value(value));
-            let _ = writeln!(text, "  {}: {value}", OneLine(&metric.what));
+            messages.push(Message::result(format!(
+                "  {}: {value}",
+                OneLine(&metric.what)
+            )));
         }
-        for caveat in &record.caveats {
-            let _ = writeln!(text, "note: {}", OneLine(caveat));
-        }
+        messages.extend(record.caveats.iter().map(OneLine).map(Message::note));
     }
-    text
+    messages
 }

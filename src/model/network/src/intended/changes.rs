@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::resolved_rule::NodePair;
 use super::{NameScope, Rules};
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeIndex;
 use longhaul_shaping::{
     AccessLink, Impairment, LossModel, NetworkImpairments, PathImpairments, ProtocolPorts, Row,
@@ -356,7 +357,7 @@ impl NetworkChanges {
     }
 
     /// Returns notes on what a command removes, and on what it replaces besides delays.
-    pub fn notes(&self, is_dry_run: bool) -> Vec<String> {
+    pub fn notes(&self, is_dry_run: bool) -> Vec<Message> {
         let verbs = if is_dry_run {
             ["would remove", "would replace"]
         } else {
@@ -366,7 +367,7 @@ impl NetworkChanges {
         others.replaced.retain(|setting| setting.what != DELAY);
         let lists = verbs.into_iter().zip(others.lists());
         lists
-            .filter_map(|(verb, list)| Some(format!("note: this {verb} {}", list?)))
+            .filter_map(|(verb, list)| Some(Message::note(format!("this {verb} {}", list?))))
             .collect()
     }
 }

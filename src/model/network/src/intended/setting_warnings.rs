@@ -1,10 +1,10 @@
 //! Notes on settings that have another effect than they suggest.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
 
 use super::IntendedNetwork;
 use super::unused_burst_length::is_lossy;
+use longhaul_core::message::{Message, texts};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Probability;
 use longhaul_shaping::{CorrelatedProbability, Protocol, ProtocolPorts};
@@ -12,10 +12,6 @@ use longhaul_shaping::{CorrelatedProbability, Protocol, ProtocolPorts};
 /// Paths grouped by effect name (such as loss) and by configured probability and correlation.
 type PathsByCorrelation =
     BTreeMap<(&'static str, CorrelatedProbability), Vec<(NodeIndex, NodeIndex)>>;
-
-pub(super) fn as_note(remark: impl Display) -> String {
-    format!("note: {remark}")
-}
 
 impl super::rule_fields::Rule {
     /// Returns a note if a rule of a file selects paths, but sets nothing.
@@ -33,7 +29,15 @@ impl super::rule_fields::Rule {
 impl IntendedNetwork {
     /// Returns a note for each setting that has no effect, or another one than it suggests.
     pub fn notes(&self) -> Vec<String> {
-        self.setting_remarks().into_iter().map(as_note).collect()
+        texts(self.note_messages())
+    }
+
+    #[doc(hidden)]
+    pub fn note_messages(&self) -> Vec<Message> {
+        self.setting_remarks()
+            .into_iter()
+            .map(Message::note)
+            .collect()
     }
 
     fn setting_remarks(&self) -> Vec<String> {

@@ -20,6 +20,7 @@ pub use judge::{LabelledProbe, MeasurementConditions, StepResult, judge, label};
 pub use queued_probes::exclude_queued;
 pub use results::{results_json, results_lines, results_messages, results_table, samples_csv};
 
+use longhaul_core::message::{Message, texts};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Span;
@@ -241,7 +242,7 @@ pub fn replay_lines(names: &[NodeName], record: &ReplayRecord) -> Vec<String> {
     for summary in &record.switches {
         totals.add(summary);
     }
-    totals_lines(names, record, &totals)
+    texts(totals_lines(names, record, &totals))
 }
 
 /// Like [`replay_lines`], for a `record` that need not list its switches.
@@ -249,48 +250,48 @@ pub fn totals_lines(
     names: &[NodeName],
     record: &ReplayRecord,
     totals: &SwitchTotals,
-) -> Vec<String> {
+) -> Vec<Message> {
     let SwitchTotals { skew, late, .. } = *totals;
     let failed = match totals.failed {
         0 => "none failed".to_owned(),
         failed => format!("{} FAILED", thousands(failed)),
     };
-    let mut lines = vec![format!(
+    let mut lines = vec![Message::result(format!(
         "{} on {}: nodes switched within {} of each other, at most {} late, {failed}",
         switches(totals.count),
         counted(names.len(), "node"),
         millis(skew),
         millis(late),
-    )];
+    ))];
     if skew > MAX_SKEW {
-        lines.push(format!(
-            "note: nodes applied the same step up to {} apart; at most {MAX_SKEW} is expected",
+        lines.push(Message::note(format!(
+            "nodes applied the same step up to {} apart; at most {MAX_SKEW} is expected",
             millis(skew)
-        ));
+        )));
     }
     for (number, node, why) in &totals.failures {
         let node = name_of(names, *node);
-        lines.push(format!(
-            "note: step change {number} failed on node `{node}`: {why}"
-        ));
+        lines.push(Message::note(format!(
+            "step change {number} failed on node `{node}`: {why}"
+        )));
     }
     let gaps = (0..)
         .zip(&record.gaps)
         .flat_map(|(node, gaps)| gaps.iter().map(move |gap| (node, gap)));
     for (node, gap) in gaps.take(MAX_NOTES) {
-        lines.push(format!(
-            "note: node `{}`: {}",
+        lines.push(Message::note(format!(
+            "node `{}`: {}",
             name_of(names, node),
             gap_text(gap)
-        ));
+        )));
     }
     for (node, LostNode { at, why }) in &record.lost {
         let name = name_of(names, *node);
-        lines.push(format!(
-            "note: node `{name}` was lost at +{}, so it is unknown whether it applied later steps: {}",
+        lines.push(Message::note(format!(
+            "node `{name}` was lost at +{}, so it is unknown whether it applied later steps: {}",
             write_moment(*at),
             OneLine(why)
-        ));
+        )));
     }
     lines
 }

@@ -166,12 +166,15 @@ pub fn results_messages(
             .iter()
             .map(|probe| (probe.sample.from, probe.sample.to));
         let were = if overtaken.len() == 1 { "was" } else { "were" };
-        lines.push(Message::context(format!(
-            "note: {} {were} overtaken by later probes on {}, {} of them around a step change",
-            counted(overtaken.len(), "probe"),
-            counted(paths.collect::<BTreeSet<_>>().len(), "path"),
-            thousands(overtaken.iter().filter(|probe| probe.straddles).count())
-        )));
+        lines.push(
+            Message::note(format!(
+                "{} {were} overtaken by later probes on {}, {} of them around a step change",
+                counted(overtaken.len(), "probe"),
+                counted(paths.collect::<BTreeSet<_>>().len(), "path"),
+                thousands(overtaken.iter().filter(|probe| probe.straddles).count())
+            ))
+            .into_context(),
+        );
     }
     let unjudged: usize = results
         .iter()
@@ -186,8 +189,8 @@ pub fn results_messages(
         })
         .sum();
     if unjudged > 0 {
-        lines.push(Message::from(format!(
-            "note: in {unjudged} cases a path was not judged for a step, because no probe was \
+        lines.push(Message::note(format!(
+            "in {unjudged} cases a path was not judged for a step, because no probe was \
              both sent and received during that step"
         )));
     }

@@ -232,7 +232,7 @@ impl SystemUnderTest for ComposeUnderTest {
                 Role::Failure
             };
             for line in &report.lines {
-                frontend.print(Message::new(role, line));
+                frontend.print(Message::new(role, &line.text));
             }
         }
         if !self.options.keep {

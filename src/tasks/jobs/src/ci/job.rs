@@ -78,7 +78,7 @@ pub struct Job<'a> {
     /// The largest number of nodes that had delays at once.
     max_nodes: usize,
     /// The notes on readiness that have been printed.
-    notes: BTreeSet<String>,
+    notes: BTreeSet<Message>,
 }
 
 /// The reason why a job ends early.
@@ -128,7 +128,7 @@ impl<'a> Job<'a> {
         match (outcome, self.system.clean_up(self.frontend)) {
             (Ok(0), Err(error)) => Err(error),
             (outcome, Err(error)) => {
-                self.frontend.print(format!("error: {error}").into());
+                self.frontend.print(Message::error(error));
                 outcome
             }
             (outcome, Ok(())) => outcome,
@@ -174,10 +174,10 @@ impl<'a> Job<'a> {
                 }
                 MonitorEvent::Gap(gap) => {
                     self.frontend
-                        .print(format!("note: before the test: {gap}").into());
+                        .print(Message::note(format!("before the test: {gap}")));
                     self.results.gaps_before_test.push(gap);
                 }
-                MonitorEvent::Note(note) if has_started => self.frontend.print(note.into()),
+                MonitorEvent::Note(note) if has_started => self.frontend.print(note),
                 MonitorEvent::BlindSpot(note) if has_started => {
                     self.frontend.print(Message::note(&note));
                     self.results.blind_spot = Some(note);
@@ -263,7 +263,7 @@ impl<'a> Job<'a> {
             ProjectReadiness::Ready(notes) => {
                 for note in notes {
                     if self.notes.insert(note.clone()) {
-                        self.frontend.print(note.into());
+                        self.frontend.print(note);
                     }
                 }
                 Ok(None)
@@ -308,11 +308,10 @@ impl<'a> Job<'a> {
             self.settle()?;
             let names = self.system.target().names();
             if names.len() < 2 {
-                self.frontend.print(
-                    "note: fewer than two nodes are running, so there is no path to measure \
-                     before the test"
-                        .into(),
-                );
+                self.frontend.print(Message::note(
+                    "fewer than two nodes are running, so there is no path to measure \
+                     before the test",
+                ));
                 return Ok(());
             }
             let awake = self.system.target().keep_awake()?;
@@ -364,8 +363,9 @@ impl<'a> Job<'a> {
                 && !has_timed_out
             {
                 let limit = humantime::format_duration(limit);
-                job.frontend
-                    .print(format!("the test timed out after {limit}; stopping it").into());
+                job.frontend.print(Message::result(format!(
+                    "the test timed out after {limit}; stopping it"
+                )));
                 has_timed_out = true;
                 signal_child(child, Signal::SIGTERM);
             }
@@ -409,15 +409,12 @@ impl<'a> Job<'a> {
             switch,
             applied: Some(elapsed()),
         });
-        self.frontend.print(
-            format!(
-                "timeline: +{} step {} ({})",
-                write_moment(switch.at),
-                switch.step + 1,
-                next.place
-            )
-            .into(),
-        );
+        self.frontend.print(Message::result(format!(
+            "timeline: +{} step {} ({})",
+            write_moment(switch.at),
+            switch.step + 1,
+            next.place
+        )));
         Ok(())
     }
 
@@ -425,12 +422,12 @@ impl<'a> Job<'a> {
         self.results.faults = cursor.missed_outages();
         let rest = cursor.not_reached();
         if let Some(first) = rest.first() {
-            self.frontend.print(format!(
-                "warning: the test ended before step {} of {} of the timeline, which was due at +{}",
+            self.frontend.print(Message::warning(format!(
+                "the test ended before step {} of {} of the timeline, which was due at +{}",
                 first.step + 1,
                 first.step + rest.len(),
                 write_moment(first.at)
-            ).into());
+            )));
         }
         self.results
             .steps

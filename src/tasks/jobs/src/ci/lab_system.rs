@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::{CiError, JobFrontend, SystemUnderTest};
 use longhaul_compose::ProjectReadiness;
+use longhaul_core::message::Message;
 use longhaul_core::remedy;
 use longhaul_netns::{Lab, LabHealthChecker, LabProblem, program_control};
 use longhaul_testbed::TestbedError;
@@ -97,7 +98,7 @@ impl SystemUnderTest for LabUnderTest {
                 // Each final check reports the programs that have not recovered.
                 LabProblem::Crash(crash) if is_final && self.crashes.contains(&crash) => {}
                 LabProblem::Crash(crash) => {
-                    events.push(MonitorEvent::Note(format!("warning: {crash}")));
+                    events.push(MonitorEvent::Note(Message::warning(&crash)));
                     self.first_finding.get_or_insert_with(|| crash.clone());
                     self.crashes.push(crash);
                 }

@@ -7,6 +7,7 @@ use super::nodes;
 use longhaul_agent::entry_points::wrap_environment;
 use longhaul_agent::lab_link::IPV4_NETWORK;
 use longhaul_core::log::OrLog;
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeName;
 use longhaul_netns::uplink_choice::{UplinkChoice, kernel_forwards};
 use longhaul_netns::uplink_error::UplinkError;
@@ -18,7 +19,7 @@ use longhaul_testbed::node_marker::enclosing_lab;
 
 /// The hosts that a wrapped command reaches besides `localhost`, with the uplink's warning.
 #[derive(Debug, Clone)]
-pub struct Reach(Result<Option<String>, UplinkError>);
+pub struct Reach(Result<Option<Message>, UplinkError>);
 
 impl Reach {
     /// Predicts the reach from this machine's settings, without starting a lab.
@@ -39,25 +40,23 @@ impl Reach {
         self.0.as_ref().err().map(ToString::to_string)
     }
 
-    pub fn note(&self) -> Option<String> {
+    pub fn note(&self) -> Option<Message> {
         Some(match self.0.as_ref().err()? {
-            UplinkError::Nested => {
-                "warning: inside another `wrap`, this machine's servers and other \
-                                    hosts refuse connections; use one `wrap`, and `longhaul set \
-                                    --only PORT` for different ports"
-                    .to_owned()
-            }
-            error => format!("note: the command reaches only localhost; {error}"),
+            UplinkError::Nested => Message::warning(
+                "inside another `wrap`, this machine's servers and other hosts refuse \
+                 connections; use one `wrap`, and `longhaul set --only PORT` for different ports",
+            ),
+            error => Message::note(format!("the command reaches only localhost; {error}")),
         })
     }
 
-    pub fn warning(&self) -> Option<String> {
+    pub fn warning(&self) -> Option<Message> {
         self.0.as_ref().ok()?.clone()
     }
 }
 
 /// Returns a warning if this machine has a route to addresses that the lab uses itself.
-fn overlap_warning() -> Option<String> {
+fn overlap_warning() -> Option<Message> {
     let routes = fs::read_to_string("/proc/thread-self/net/route")
         .or_log("cannot read this machine's routes")?;
     let mut destinations = routes.lines().filter_map(|line| {
@@ -66,7 +65,11 @@ fn overlap_warning() -> Option<String> {
     });
     destinations
         .any(|destination| IPV4_NETWORK.contains(&destination))
-        .then(|| format!("warning: the command cannot reach your hosts in {IPV4_NETWORK}, which `wrap` uses itself"))
+        .then(|| {
+            Message::warning(format!(
+                "the command cannot reach your hosts in {IPV4_NETWORK}, which `wrap` uses itself"
+            ))
+        })
 }
 
 /// Fails if an uplink would lead nowhere.

@@ -2,6 +2,7 @@
 
 use super::TimelineLoadError;
 use crate::NetworkFileSettings;
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
 use longhaul_network::intended::IntendedNetwork;
@@ -78,7 +79,7 @@ impl LoadedTimeline {
     }
 
     /// Returns a note if links have rates that their paths do not share.
-    pub fn unshared_note(&self) -> Option<String> {
+    pub fn unshared_note(&self) -> Option<Message> {
         match &self.source {
             TimelineSource::Matrices(all) => {
                 all.files.iter().find_map(|(_, file)| file.unshared_note())

@@ -6,6 +6,7 @@ use crate::control::Client;
 use crate::project_nodes::ProjectNodes;
 use longhaul_agent_client::delay_record::DelayRecord;
 use longhaul_agent_client::{RemoteShell, sweep_hosts};
+use longhaul_core::message::Message;
 use longhaul_network::intended::LookupNode;
 use longhaul_testbed::port::{
     CleanupReport, ConnectPurpose, ConnectedTestbed, OperationReport, TestbedSelection,
@@ -75,7 +76,7 @@ impl TestbedSelection for ComposeSelector {
             humantime::format_rfc3339_seconds(record.until)
         );
         Ok(Some(OperationReport {
-            lines: vec![line],
+            lines: vec![Message::result(line)],
             is_success: false,
         }))
     }

@@ -3,6 +3,7 @@
 use std::io::{self, BufRead, BufReader};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::job_socket::MOUNT_POINT;
 use super::{
@@ -12,16 +13,21 @@ use super::{
 use crate::ComposeSelector;
 use crate::compose_adapter::identity;
 use longhaul_agent::line_io::write_json;
-use longhaul_agent::protocol::Request;
+use longhaul_agent::protocol::{ReplayRequest, Request};
+use longhaul_core::message::Message;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_network::intended::{
     IntendedNetwork, LookupNode, NameScope, Regions, RuleChange, Rules,
 };
+use longhaul_shaping::Row;
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::port::{
-    AdapterStatus, ConnectedTestbed, RuleEditOutcome, TestbedAdapter, TestbedIdentity,
-    UnresolvedDelays, fit_members, mismatch,
+    AdapterStatus, ClaimKind, ConnectedTestbed, DelayHolder, FaultWitness, NamesInFiles,
+    NodeTracker, OperationReport, ReplayStorage, RuleEditOutcome, TestbedAdapter, TestbedFacts,
+    TestbedIdentity, UnresolvedDelays, fit_members, keep_for, mismatch, refresh_on_agents,
+    wait_for_hold,
 };
+use longhaul_testbed::transaction::MatrixRefresh;
 use longhaul_testbed::{NodeResponses, NodeRole, NodeState, Reachability, Testbed, TestbedError};
 
 #[derive(Clone)]
@@ -189,12 +195,24 @@ struct RelayedProjectAdapter {
 }
 
 impl TestbedAdapter for RelayedProjectAdapter {
-    fn is_local(&self) -> bool {
-        true
+    fn facts(&self) -> TestbedFacts {
+        TestbedFacts {
+            is_local: true,
+            has_real_network: false,
+            delays_all_addresses: false,
+            shared_links: None,
+            tcp: None,
+            names_in_files: NamesInFiles::Own,
+            advice_on_mismatch: None,
+        }
     }
 
     fn fit(&self, table: IntendedNetwork, source: &str) -> Result<IntendedNetwork, TestbedError> {
         fit_members(&self.nodes, table, source)
+    }
+
+    fn regions(&self) -> Regions {
+        Regions::default()
     }
 
     fn scope(&self, nodes: &[Node]) -> NameScope {
@@ -205,6 +223,15 @@ impl TestbedAdapter for RelayedProjectAdapter {
         }
     }
 
+    fn claim(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        holder: &DelayHolder,
+        _kind: ClaimKind,
+    ) -> Result<(), TestbedError> {
+        wait_for_hold(testbed, holder)
+    }
+
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
         match self.client.call(&ControlRequest::Survey)? {
             ControlReply::Survey(survey) => Ok(survey),
@@ -212,14 +239,8 @@ impl TestbedAdapter for RelayedProjectAdapter {
         }
     }
 
-    fn evidence(
-        &mut self,
-        _testbed: &mut dyn Testbed,
-    ) -> Result<Option<TrafficEvidence>, TestbedError> {
-        match self.client.call(&ControlRequest::Evidence)? {
-            ControlReply::Evidence(evidence) => Ok(evidence),
-            _ => Err(unexpected()),
-        }
+    fn notes(&self, _rows: &[Row]) -> Vec<Message> {
+        Vec::new()
     }
 
     fn rules(&self, _testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
@@ -281,5 +302,59 @@ impl TestbedAdapter for RelayedProjectAdapter {
             ..RuleEditOutcome::default()
         };
         Ok(outcome.selecting(&paths))
+    }
+
+    fn refresh(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        identity: &TestbedIdentity,
+        _delays: &UnresolvedDelays,
+        matrix: &MatrixRefresh,
+    ) -> Result<RuleEditOutcome, TestbedError> {
+        let scope = self.scope(testbed.nodes());
+        refresh_on_agents(testbed, identity, scope, matrix)
+    }
+
+    fn detach(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        identity: &TestbedIdentity,
+        _delays: Option<&UnresolvedDelays>,
+        stay: Duration,
+    ) -> Result<OperationReport, TestbedError> {
+        keep_for(testbed, identity, stay)
+    }
+
+    fn replay_storage(
+        &self,
+        _nodes: &[Node],
+        _timelines: &dyn Fn() -> Vec<ReplayRequest>,
+    ) -> Result<ReplayStorage, TestbedError> {
+        Ok(ReplayStorage::Agents)
+    }
+
+    fn tracker(&mut self) -> Option<&mut dyn NodeTracker> {
+        None
+    }
+
+    fn fault_witness(&mut self) -> Option<&mut dyn FaultWitness> {
+        Some(self)
+    }
+}
+
+impl FaultWitness for RelayedProjectAdapter {
+    fn evidence(
+        &mut self,
+        _testbed: &mut dyn Testbed,
+    ) -> Result<Option<TrafficEvidence>, TestbedError> {
+        match self.client.call(&ControlRequest::Evidence)? {
+            ControlReply::Evidence(evidence) => Ok(evidence),
+            _ => Err(unexpected()),
+        }
+    }
+
+    fn announce_step(&mut self, _outage: Option<usize>) -> Result<(), TestbedError> {
+        // Only the holder plays timelines.
+        Ok(())
     }
 }

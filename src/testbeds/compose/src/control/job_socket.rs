@@ -13,7 +13,10 @@ use tempfile::TempDir;
 
 use super::Client;
 use crate::ComposeSelector;
-use longhaul_testbed::port::{CleanupReport, ConnectPurpose, ConnectedTestbed, TestbedSelection};
+use longhaul_network::intended::LookupNode;
+use longhaul_testbed::port::{
+    CleanupReport, ConnectPurpose, ConnectedTestbed, OperationReport, TestbedSelection,
+};
 use longhaul_testbed::{ErrorKind, TestbedError};
 
 /// The path at which a container mounts the socket.
@@ -87,6 +90,14 @@ impl TestbedSelection for MountedJob {
 
     fn connect_to_holder(&self) -> Result<Option<ConnectedTestbed>, TestbedError> {
         self.connect(ConnectPurpose::Change).map(Some)
+    }
+
+    fn clear(&self) -> Result<OperationReport, TestbedError> {
+        Err(refusal())
+    }
+
+    fn members(&self) -> Result<Option<Vec<LookupNode>>, TestbedError> {
+        Ok(None)
     }
 
     fn sweep(&self, _dry_run: bool) -> Result<Option<CleanupReport>, TestbedError> {

@@ -10,6 +10,7 @@ use super::bypass_detection::{BridgeEndpoint, BypassCause, UndelayedTraffic, jud
 use crate::run_tracker::gap;
 use crate::start_gate;
 use longhaul_agent_client::inventory::Engine;
+use longhaul_core::message::Message;
 use longhaul_tc::bridge_table::MAX_FLOWS;
 use longhaul_tc::held_packet::{BridgePortIndex, FlowKey};
 use longhaul_testbed::port::MonitorEvent;
@@ -124,7 +125,7 @@ impl BridgeMonitor {
             // Many programs announce themselves by multicast without anyone listening.
             events.push(match undelayed.cause {
                 BypassCause::Multicast => {
-                    MonitorEvent::Note(format!("note: `{}` {text}", undelayed.node))
+                    MonitorEvent::Note(Message::note(format!("`{}` {text}", undelayed.node)))
                 }
                 _ => gap(&undelayed.node, text),
             });

@@ -16,10 +16,12 @@ pub use self::leases::keep_for;
 pub use self::timed_change::{ChangeEnd, ChangeRequest};
 use super::delay_monitor::DelayMonitor;
 use super::{
-    AdapterStatus, DelayHolder, GapSummary, MonitorEvent, OperationReport, TestbedAdapter,
-    TestbedConnector, TestbedIdentity, UnresolvedDelays,
+    AdapterStatus, ClaimKind, DelayFollower, DelayHolder, GapSummary, MonitorEvent,
+    OperationReport, TestbedAdapter, TestbedConnector, TestbedFacts, TestbedIdentity,
+    UnresolvedDelays, follow_restarts,
 };
 use crate::effective_tcp::EffectiveTcpSettings;
+use crate::evidence::TrafficEvidence;
 use crate::lateness::{LatenessLedger, LatenessReport};
 use crate::link_counters::SharedLinks;
 use crate::membership::has_delays;
@@ -29,6 +31,7 @@ use crate::{Testbed, TestbedError, WaitForEndFn};
 use longhaul_agent::awake::{self, AwakeGuard};
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::log::OrLog;
+use longhaul_core::message::Message;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_network::intended::{NameScope, Regions, RuleChange, Rules};
 use longhaul_shaping::{PacketSelector, Row};
@@ -47,12 +50,13 @@ const MAX_IDLE_NODES: usize = 20;
 pub struct ConnectedTestbed {
     pub identity: TestbedIdentity,
     /// Warnings about traffic that the adapter may have missed when it looked up the nodes.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Message>,
     // Declared first so that it is dropped first: its sessions must end before the adapter releases
     // a lock.
     testbed: Box<dyn Testbed>,
     connector: TestbedConnector,
     adapter: Box<dyn TestbedAdapter>,
+    facts: TestbedFacts,
     monitor: DelayMonitor,
     lateness: LatenessLedger,
     next_check: Instant,
@@ -79,6 +83,7 @@ impl ConnectedTestbed {
             warnings: Vec::new(),
             testbed,
             connector,
+            facts: adapter.facts(),
             adapter,
             monitor: DelayMonitor::default(),
             lateness: LatenessLedger::default(),
@@ -121,12 +126,12 @@ impl ConnectedTestbed {
 
     /// Returns the links that the testbed's paths can share, if it supports that.
     pub fn shared_links(&self) -> Option<SharedLinks> {
-        self.adapter.shared_links()
+        self.facts.shared_links.clone()
     }
 
     /// Returns, for each node, selectors for the incoming packets that are never impaired.
     pub fn protected(&self) -> Vec<Vec<PacketSelector>> {
-        self.adapter.protected()
+        self.scope().protected
     }
 
     pub fn regions(&self) -> Regions {
@@ -134,17 +139,17 @@ impl ConnectedTestbed {
     }
 
     /// Returns a note on the packets between nodes that this kind of testbed does not delay.
-    pub fn left_alone(&self) -> Option<&'static str> {
-        let note = "note: packets to multicast, broadcast or link-local addresses, or to addresses added \
+    pub fn left_alone(&self) -> Option<Message> {
+        let note = "packets to multicast, broadcast or link-local addresses, or to addresses added \
              later, are not delayed; only labs delay them";
-        (!self.adapter.delays_all_addresses()).then_some(note)
+        (!self.facts.delays_all_addresses).then(|| Message::note(note).into_detail())
     }
 
     /// Keeps the CPUs out of idle states during a measurement, if the nodes are on this machine and
     /// that improves accuracy.
     pub fn keep_awake(&self) -> Result<Option<AwakeGuard>, TestbedError> {
         let is_idle = self.nodes().len() <= MAX_IDLE_NODES;
-        if self.adapter.is_local() && (is_idle || awake::setting() == Ok(Some(true))) {
+        if self.facts.is_local && (is_idle || awake::setting() == Ok(Some(true))) {
             crate::own_process::keep_awake()
         } else {
             Ok(None)
@@ -153,7 +158,7 @@ impl ConnectedTestbed {
 
     /// Returns notes for the user about traffic that the per-node impairments in `rows` do not
     /// affect.
-    pub fn notes(&self, rows: &[Row]) -> Vec<String> {
+    pub fn notes(&self, rows: &[Row]) -> Vec<Message> {
         let mut far_ends = self.without_agents();
         far_ends.retain(|node| Some(*node) != self.testbed.machine());
         let mut notes = self.adapter.notes(rows);
@@ -163,17 +168,19 @@ impl ConnectedTestbed {
 
     /// Returns the nodes' TCP settings, if the testbed controls them.
     pub fn tcp(&self) -> Option<EffectiveTcpSettings> {
-        self.adapter.tcp()
+        self.facts.tcp.clone()
     }
 
     /// Claims the nodes for exclusive use by this command, until the target is dropped.
     pub fn claim(&mut self, holder: &DelayHolder) -> Result<(), TestbedError> {
-        self.adapter.claim(&mut *self.testbed, holder)
+        self.adapter
+            .claim(&mut *self.testbed, holder, ClaimKind::Hold)
     }
 
     /// As [`claim`](Self::claim), for a command that will [`detach`](Self::detach) the delays.
     pub fn claim_to_detach(&mut self, holder: &DelayHolder) -> Result<(), TestbedError> {
-        self.adapter.claim_to_detach(&mut *self.testbed, holder)
+        self.adapter
+            .claim(&mut *self.testbed, holder, ClaimKind::Detach)
     }
 
     /// Returns `true` if any node has delays.
@@ -196,7 +203,9 @@ impl ConnectedTestbed {
     /// this `interval`.
     #[doc(hidden)]
     pub fn prepare_round(&mut self, interval: Duration) {
-        if let Err(error) = self.adapter.refresh_nodes(&mut self.testbed, interval) {
+        if let Some(tracker) = self.adapter.tracker()
+            && let Err(error) = tracker.refresh_nodes(&mut self.testbed, interval)
+        {
             tracing::warn!("cannot look up the nodes, so the known ones are measured: {error}");
         }
         if let Some(sessions) = self.testbed.sessions() {
@@ -210,11 +219,17 @@ impl ConnectedTestbed {
     }
 
     pub fn announce_step(&mut self, outage: Option<usize>) -> Result<(), TestbedError> {
-        self.adapter.announce_step(outage)
+        match self.adapter.fault_witness() {
+            Some(witness) => witness.announce_step(outage),
+            None => Ok(()),
+        }
     }
 
-    pub fn evidence(&mut self) -> Result<Option<super::TrafficEvidence>, TestbedError> {
-        self.adapter.evidence(&mut *self.testbed)
+    pub fn evidence(&mut self) -> Result<Option<TrafficEvidence>, TestbedError> {
+        match self.adapter.fault_witness() {
+            Some(witness) => witness.evidence(&mut *self.testbed),
+            None => Ok(None),
+        }
     }
 
     /// Lists all nodes that match the selection. A node that lacks its delays is listed as
@@ -301,7 +316,7 @@ impl ConnectedTestbed {
 
     /// Returns `true` if the network between the nodes may have a latency of its own.
     pub fn has_real_network(&self) -> bool {
-        self.adapter.has_real_network()
+        self.facts.has_real_network
     }
 
     /// Returns the nodes with the names by which rules select them.
@@ -319,7 +334,19 @@ impl ConnectedTestbed {
             let edit = RuleEdit::for_base(&self.identity, self.scope(), BaseChange::Replace(&base));
             return commit(&mut AgentStore::new(&mut *self.testbed), &edit).map(drop);
         }
-        self.adapter.follow(delays)
+        self.follower()
+            .map_or(Ok(()), |follower| follower.follow(delays))
+    }
+
+    fn follower(&mut self) -> Option<&mut dyn DelayFollower> {
+        self.adapter.tracker()?.follower()
+    }
+
+    fn maintain(&mut self, is_forced: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
+        match self.adapter.tracker() {
+            Some(tracker) => tracker.maintain(&mut self.testbed, is_forced),
+            None => follow_restarts(&mut *self.testbed),
+        }
     }
 
     /// Tracks which nodes match the selection, and checks that the held delays are still in place.
@@ -331,7 +358,7 @@ impl ConnectedTestbed {
         if has_lost_nodes || Instant::now() >= self.next_check {
             events = self.check()?;
         }
-        let repairs = self.adapter.maintain(&mut self.testbed)?;
+        let repairs = self.maintain(false)?;
         let is_recovering = !repairs.is_empty() && self.monitor.all_fail();
         events.extend(repairs);
         if is_recovering {
@@ -344,7 +371,7 @@ impl ConnectedTestbed {
     /// delays have been applied, and before they are cleared.
     pub fn watch_now(&mut self) -> Result<Vec<MonitorEvent>, TestbedError> {
         let mut events = self.check()?;
-        events.extend(self.adapter.settle(&mut self.testbed)?);
+        events.extend(self.maintain(true)?);
         events.extend(self.check()?);
         Ok(self.record(events))
     }
@@ -353,7 +380,10 @@ impl ConnectedTestbed {
     /// delays to them with [`follow`](Self::follow). The lookup may be skipped unless `is_final` is
     /// set.
     pub fn find_newcomers(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
-        let events = self.adapter.find_newcomers(is_final)?;
+        let Some(tracker) = self.adapter.tracker() else {
+            return Ok(Vec::new());
+        };
+        let events = tracker.find_newcomers(is_final)?;
         Ok(self.record(events))
     }
 

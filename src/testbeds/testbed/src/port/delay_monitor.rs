@@ -12,6 +12,7 @@ use crate::membership::has_delays;
 use crate::reconcile::Drift;
 use crate::{ContainerChange, Testbed, TestbedError};
 use longhaul_agent::protocol::NodeStatus;
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeName;
 
@@ -49,7 +50,7 @@ impl fmt::Display for DelayGap {
 pub enum MonitorEvent {
     Gap(DelayGap),
     /// A message about a change that did not interrupt the delays.
-    Note(String),
+    Note(Message),
     /// A message about gaps that cannot be detected here.
     BlindSpot(String),
 }
@@ -165,18 +166,20 @@ pub fn follow_restarts(testbed: &mut dyn Testbed) -> Result<Vec<MonitorEvent>, T
         };
         let cause = match change {
             ContainerChange::Ended => {
-                return MonitorEvent::Note(format!(
+                return MonitorEvent::Note(Message::result(format!(
                     "container `{name}` has exited; its delays will be restored when it restarts"
-                ));
+                )));
             }
             ContainerChange::Disconnected => {
-                return MonitorEvent::Note(format!(
+                return MonitorEvent::Note(Message::result(format!(
                     "container `{name}` has left or joined a network; its delays will be restored \
                      once it is connected"
-                ));
+                )));
             }
             ContainerChange::Back { gap: None } => {
-                return MonitorEvent::Note(format!("container `{name}` is running again"));
+                return MonitorEvent::Note(Message::result(format!(
+                    "container `{name}` is running again"
+                )));
             }
             ContainerChange::Back { gap: Some(gap) } => format!(
                 "restarted; its delays were restored {:.2} s after it started",

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use super::{ConnectedTestbed, TestbedAdapter};
+use super::ConnectedTestbed;
 use crate::network_namespace::NodeNamespaces;
 
 /// The nodes that trials run on.
@@ -10,11 +10,6 @@ pub struct TrialNodes {
     pub testbed: ConnectedTestbed,
     pub launcher: ProgramLauncher,
 }
-
-/// The adapter for nodes that were chosen once, and whose traffic is impaired without exception.
-pub struct FixedNodesAdapter;
-
-impl TestbedAdapter for FixedNodesAdapter {}
 
 /// Builds the commands that run longhaul on the nodes.
 pub enum ProgramLauncher {

@@ -87,9 +87,10 @@ impl RuleStore for AgentStore<'_> {
             agentless: nodes
                 .filter(|node| !self.testbed.has_agent(*node))
                 .collect(),
-            layout: match self.testbed.member_hosts() {
-                Some(_) => RuleLayout::PerHost,
-                None => RuleLayout::Shared(Box::new(self.known.clone())),
+            layout: if self.testbed.agents().remember_members {
+                RuleLayout::PerHost
+            } else {
+                RuleLayout::Shared(Box::new(self.known.clone()))
             },
             needs_lease: !self.testbed.keeps_delays(),
             now: Expiry(self.testbed.now_ns() / 1_000_000),

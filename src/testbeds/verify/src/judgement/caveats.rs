@@ -114,8 +114,11 @@ pub fn caveat_messages(measurement: &MeasurementData, faults: EmulationFaults) -
     ]
     .into_iter()
     .filter(|(_, count, _)| *count > 0)
-    .map(|(role, count, what)| Message::new(role, format!("note: {}", pluralize(count, &what))))
-    .chain(late_note(measurement).map(Message::context))
+    .map(|(role, count, what)| Message {
+        role,
+        ..Message::note(pluralize(count, &what))
+    })
+    .chain(late_note(measurement).map(Message::into_context))
     .chain(basis_notes(measurement))
     .collect()
 }
@@ -123,7 +126,7 @@ pub fn caveat_messages(measurement: &MeasurementData, faults: EmulationFaults) -
 /// Returns notes on what the nodes could not measure. That is evident if only one of them probes.
 fn basis_notes(measurement: &MeasurementData) -> Vec<Message> {
     let targets = measurement.targets();
-    let mut notes = Vec::from_iter(agentless_note(targets.len()).map(Message::from));
+    let mut notes = Vec::from_iter(agentless_note(targets.len()));
     notes.extend(clock_notes(&measurement.clocks, &targets));
 
     if matches!(&measurement.clocks, NodeClocks::Apart(hosts) if hosts.len() == targets.len() + 1) {
@@ -140,17 +143,17 @@ fn total(reports: &[ProbeReport], count: fn(&ProbeReport) -> u32) -> u64 {
 
 /// Returns a note if some nodes cannot distinguish accidental drops by the emulation from
 /// configured loss.
-pub fn drops_note(statuses: &[NodeStatus]) -> Option<String> {
+pub fn drops_note(statuses: &[NodeStatus]) -> Option<Message> {
     let unknown = statuses
         .iter()
         .filter_map(|status| status.traffic)
         .filter(|traffic| traffic.drops_unknown)
         .count();
     (unknown > 0).then(|| {
-        format!(
-            "note: on {unknown} nodes netem cannot tell configured loss from unintended drops, so \
+        Message::note(format!(
+            "on {unknown} nodes netem cannot tell configured loss from unintended drops, so \
              their drops are not shown (the user-space backend counts them separately)"
-        )
+        ))
     })
 }
 
@@ -172,8 +175,8 @@ fn clock_notes(clocks: &NodeClocks, addresses: &BTreeSet<NodeIndex>) -> Vec<Mess
         .filter(|(node, _)| !addresses.contains(node));
     let agents = NodeClocks::from_hosts(agents.map(|(_, host)| host.clone()).collect());
     if !addresses.is_empty() && agents.basis() == ComparisonBasis::OneWay {
-        return vec![Message::from(
-            "note: a host without an agent cannot timestamp probes, so the verdicts use \
+        return vec![Message::note(
+            "a host without an agent cannot timestamp probes, so the verdicts use \
              round-trip times",
         )];
     }
@@ -190,24 +193,26 @@ fn clock_notes(clocks: &NodeClocks, addresses: &BTreeSet<NodeIndex>) -> Vec<Mess
         }
         None => "one-way delays are unreliable, as some clocks could not be read".to_owned(),
     };
-    let mut notes = vec![Message::from(format!(
-        "note: the hosts have separate clocks, so the verdicts use round-trip times; {known}"
+    let mut notes = vec![Message::note(format!(
+        "the hosts have separate clocks, so the verdicts use round-trip times; {known}"
     ))];
     let jumped = clocks.jumped().len();
     if jumped > 0 {
-        notes.push(Message::from(format!(
-            "note: the clocks of {jumped} hosts jumped during the measurement"
+        notes.push(Message::note(format!(
+            "the clocks of {jumped} hosts jumped during the measurement"
         )));
     }
     notes
 }
 
 /// Returns a note if the machine was overloaded, which may have inflated the measured delays.
-fn late_note(measurement: &MeasurementData) -> Option<String> {
+fn late_note(measurement: &MeasurementData) -> Option<Message> {
     let latest = measurement.latest(|lateness| lateness.max);
     (latest > LATE).then(|| {
         let latest = Span::from_millis(latest.as_nanos() / 1_000_000);
-        format!("note: probes were sent up to {latest} late: this machine is too busy")
+        Message::note(format!(
+            "probes were sent up to {latest} late: this machine is too busy"
+        ))
     })
 }
 
@@ -264,6 +269,7 @@ mod tests {
             lateness: Some(lateness),
             ..ProbeReport::default()
         }))
+        .map(|note| note.text)
     }
 
     #[test]

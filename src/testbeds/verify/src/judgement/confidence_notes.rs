@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeIndex;
 use longhaul_measure::{ImpairmentCheck, MeasuredFraction, PathImpairmentCheck};
 use longhaul_shaping::{ExpectedStats, FractionRange};
@@ -20,7 +21,7 @@ type PacketRatioKind = (
 pub(super) fn bounds_notes(
     expected: &BTreeMap<(NodeIndex, NodeIndex), ExpectedStats>,
     check: &ImpairmentCheck,
-) -> Vec<String> {
+) -> Vec<Message> {
     let kinds: [PacketRatioKind; 3] = [
         ("loss", check.lost, |path| path.lost, |all| all.lost),
         (
@@ -65,11 +66,11 @@ pub(super) fn bounds_notes(
             let measured = found.count as f64 / found.of as f64;
             let [measured, low, high] =
                 [measured, low, high].map(|share| format!("{:.1}", share * 100.0));
-            Some(format!(
-                "note: {what}: the measured {measured} % is consistent with any intended share of \
+            Some(Message::note(format!(
+                "{what}: the measured {measured} % is consistent with any intended share of \
                  {low}–{high} %. This range is wider than the 95 % confidence interval, so that \
                  only 1 in 16,000 checks fails by chance"
-            ))
+            )))
         })
         .collect()
 }
@@ -93,7 +94,7 @@ mod tests {
             lost: Some(lost),
             ..ImpairmentCheck::default()
         };
-        bounds_notes(&BTreeMap::new(), &check)
+        longhaul_core::message::texts(bounds_notes(&BTreeMap::new(), &check))
     }
 
     #[test]

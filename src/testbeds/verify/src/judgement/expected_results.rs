@@ -242,15 +242,16 @@ impl ExpectedResults {
     pub fn notes(&self, comparison: &DelayComparison, check: &ImpairmentCheck) -> Vec<String> {
         let mut notes = Vec::from_iter(UnverifiedProperty::line(&self.unjudged(comparison, check)));
         notes.extend(lost_as_intended_note(comparison.lost_as_intended()));
-        notes.extend(message::texts(self.caveats(comparison, check)));
-        notes
+        notes.extend(self.caveats(comparison, check));
+        message::texts(notes)
     }
 
     /// Returns the [`Self::notes`] with their roles, except those that only say that paths are cut.
     #[doc(hidden)]
     pub fn messages(&self, comparison: &DelayComparison, check: &ImpairmentCheck) -> Vec<Message> {
         let unjudged = UnverifiedProperty::line(&self.coverage_after(check).unverified());
-        message::labelled(unjudged)
+        unjudged
+            .into_iter()
             .chain(self.caveats(comparison, check))
             .collect()
     }
@@ -288,57 +289,57 @@ impl ExpectedResults {
             .collect();
 
         let bounds = bounds_notes(&self.beyond, check);
-        let mut notes: Vec<_> = bounds.into_iter().map(Message::detail).collect();
+        let mut notes: Vec<_> = bounds.into_iter().map(Message::into_detail).collect();
         if shifted > 0 {
             let what = "paths are judged against the expected median";
             let paths = pluralize(shifted, what);
-            let note = format!("note: {paths}, which differs from the configured delay");
+            let note = Message::note(format!("{paths}, which differs from the configured delay"));
             // Without the note, the grid would then contradict a passing verdict.
             notes.push(if has_large_shift {
-                Message::from(note)
+                note
             } else {
-                Message::context(note)
+                note.into_context()
             });
         }
         if let Some(widest) = wide.iter().max() {
             let paths = pluralize(wide.len() as u64, "paths with jitter");
             let widest = Span::from_micros(widest.as_nanos() / 1_000);
-            notes.push(Message::from(format!(
-                "note: {paths}: the verdict allows up to {widest} of sampling error in the median \
+            notes.push(Message::note(format!(
+                "{paths}: the verdict allows up to {widest} of sampling error in the median \
                  delay; raise --probes to reduce it"
             )));
         }
         if self.ordered > 0 {
-            notes.push(Message::from(format!(
-                "note: a rate limit keeps packets in order, which reduces the jitter of closely \
+            notes.push(Message::note(format!(
+                "a rate limit keeps packets in order, which reduces the jitter of closely \
                  spaced probes; to judge the jitter, raise --interval to {INDEPENDENT} times the \
                  jitter"
             )));
         }
-        notes.extend(self.crowding().map(Message::from));
+        notes.extend(self.crowding());
         notes
     }
 
     /// Returns a note if probes delay each other on paths with low rates.
-    pub fn crowding(&self) -> Option<String> {
+    pub fn crowding(&self) -> Option<Message> {
         (self.crowded > 0).then(|| {
             let paths = pluralize(self.crowded as u64, "paths");
-            format!(
-                "note: on {paths} probes queue up because the rate limit is too low for them; \
+            Message::note(format!(
+                "on {paths} probes queue up because the rate limit is too low for them; \
                  raise --interval (twice the interval takes about twice as long)"
-            )
+            ))
         })
     }
 }
 
 /// Returns a note that the delay could not be verified on `paths` paths, because all their probes
 /// were lost as configured.
-pub fn lost_as_intended_note(paths: usize) -> Option<String> {
+pub fn lost_as_intended_note(paths: usize) -> Option<Message> {
     (paths > 0).then(|| {
         let paths = pluralize(paths as u64, "paths");
-        format!(
-            "note: all probes of {paths} were lost, as intended, so the delay cannot be measured"
-        )
+        Message::note(format!(
+            "all probes of {paths} were lost, as intended, so the delay cannot be measured"
+        ))
     })
 }
 

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use longhaul_agent::protocol::NodeStatus;
+use longhaul_core::message::Message;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_core::units::Span;
 use longhaul_network::intended::{IntendedNetwork, long_queue_remark};
@@ -99,18 +100,16 @@ fn usage_text(usage: &LinkUsage) -> String {
 
 /// Returns a note on the path with the longest possible queueing delay, if that delay is long and
 /// the path has no explicit queue size.
-pub fn queue_note(intended: &IntendedNetwork) -> Option<String> {
-    intended
-        .long_queue_remark()
-        .map(|remark| format!("note: {remark}"))
+pub fn queue_note(intended: &IntendedNetwork) -> Option<Message> {
+    intended.long_queue_remark().map(Message::note)
 }
 
 /// Like [`queue_note`], for the given paths between the nodes `names`.
 pub fn queue_note_of(
     names: &[NodeName],
     paths: impl Iterator<Item = (NodeIndex, NodeIndex, Impairment)>,
-) -> Option<String> {
-    long_queue_remark(names, paths).map(|remark| format!("note: {remark}"))
+) -> Option<Message> {
+    long_queue_remark(names, paths).map(Message::note)
 }
 
 #[cfg(test)]
@@ -125,7 +124,7 @@ mod tests {
         let beyond = Impairment::default()
             .with_rate(Some(rate.parse().unwrap()))
             .with_queue(queue);
-        queue_note(&IntendedNetwork::uniform(matrix, &beyond).unwrap())
+        queue_note(&IntendedNetwork::uniform(matrix, &beyond).unwrap()).map(|note| note.text)
     }
 
     #[test]

@@ -9,6 +9,7 @@ use std::mem::take;
 
 use serde::Serialize;
 
+use longhaul_core::message::{Message, Role};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Probability, Rate, Span};
 use longhaul_measure::{DelayComparison, ImpairmentCheck, LinkVerdict, PathRateResult};
@@ -119,9 +120,10 @@ const fn is_zero(count: &usize) -> bool {
 
 impl UnverifiedProperty {
     /// Formats a line such as `not judged: rate on 1 path, downlink on 2 nodes`.
-    pub fn line(all: &[Self]) -> Option<String> {
+    pub fn line(all: &[Self]) -> Option<Message> {
         let parts: Vec<String> = all.iter().map(Self::to_string).collect();
-        (!parts.is_empty()).then(|| format!("not judged: {}", parts.join(", ")))
+        (!parts.is_empty())
+            .then(|| Message::new(Role::Note, format!("not judged: {}", parts.join(", "))))
     }
 }
 
@@ -461,6 +463,7 @@ mod tests {
         coverage.ask_network(&network);
         coverage.cover_rates(&network, rates);
         UnverifiedProperty::line(&coverage.unverified())
+            .map(|note| note.text)
             .unwrap_or_default()
             .replace("not judged: ", "")
     }

@@ -18,12 +18,14 @@ use crate::testbeds::{
 };
 use longhaul_agent::protocol::ReplayRequest;
 use longhaul_agent_client::HostTestbed;
-use longhaul_core::topology::{self, NodeName};
-use longhaul_network::intended::{Regions, RuleChange};
+use longhaul_core::message::{Message, results};
+use longhaul_core::topology::Node;
+use longhaul_network::intended::{IntendedNetwork, NameScope, Regions, RuleChange, Rules};
 use longhaul_shaping::{PacketSelector, ProtocolPorts, Row};
 use longhaul_testbed::port::{
-    AdapterStatus, DelayHolder, MonitorEvent, OperationReport, ReplayStorage, RuleEditOutcome,
-    TestbedAdapter, TestbedIdentity, UnresolvedDelays, mismatch, wait_for_hold,
+    AdapterStatus, ClaimKind, DelayFollower, DelayHolder, FaultWitness, MonitorEvent, NamesInFiles,
+    NodeTracker, OperationReport, ReplayStorage, RuleEditOutcome, TestbedAdapter, TestbedFacts,
+    TestbedIdentity, UnresolvedDelays, agent_rules, mismatch, wait_for_hold,
 };
 use longhaul_testbed::transaction::{AgentStore, BaseChange, MatrixRefresh, RuleEdit, commit};
 use longhaul_testbed::{Testbed, TestbedError};
@@ -44,6 +46,26 @@ pub(super) struct NodeTestbedAdapter {
 }
 
 impl NodeTestbedAdapter {
+    /// Returns, for each node, selectors for the traffic that is never impaired: essential
+    /// services, such as the kubelet, at the node's own addresses. The same ports on pods are still
+    /// delayed.
+    fn protected(&self) -> Vec<Vec<PacketSelector>> {
+        self.nodes
+            .iter()
+            .map(|node| {
+                node.addresses
+                    .iter()
+                    .flat_map(|address| {
+                        let prefix = (*address).into();
+                        self.protected
+                            .iter()
+                            .map(move |&service| PacketSelector { prefix, service })
+                    })
+                    .collect()
+            })
+            .collect()
+    }
+
     pub(super) fn new(
         selection: NodeSelection,
         nodes: Vec<TestbedNode>,
@@ -80,20 +102,22 @@ impl NodeTestbedAdapter {
             has_failed: objects
                 .iter()
                 .any(|object| object.is_active(now) && node_delays_client::has_failed(object)),
-            kept: node_delays_client::lines(&objects),
+            kept: results(node_delays_client::lines(&objects)).collect(),
             ..AdapterStatus::default()
         };
         for (node, distance) in out_of_step(&objects, now) {
             status.has_failed = true;
-            status.kept.push(format!(
+            status.kept.push(Message::result(format!(
                 "drift on `{node}`: its timeline is {} s out of step with the other nodes; store \
                  it again, without --from-creation",
                 distance.as_secs()
-            ));
+            )));
         }
         status
             .kept
-            .extend(pod_delays_objects::describe_active(&selection.kubectl)?);
+            .extend(results(pod_delays_objects::describe_active(
+                &selection.kubectl,
+            )?));
         if objects.iter().any(|object| object.is_active(now)) {
             let new = self.nodes.iter().filter(|node| {
                 objects
@@ -101,20 +125,20 @@ impl NodeTestbedAdapter {
                     .all(|object| object.metadata.name != node.name)
             });
             status.notes.extend(new.map(|node| {
-                format!(
-                    "note: `{}` has no {DELAYS_KIND} object; add it to the matrix, or leave it out \
+                Message::note(format!(
+                    "`{}` has no {DELAYS_KIND} object; add it to the matrix, or leave it out \
                      with --selector",
                     node.name
-                )
+                ))
             }));
         }
 
         for (node, is_left_out) in selection.unconnected(&self.nodes)? {
             let name = node.metadata.name.as_str();
             if is_left_out {
-                status.notes.push(format!(
-                    "note: skipping node `{name}`, which has a taint and no agent"
-                ));
+                status.notes.push(Message::note(format!(
+                    "skipping node `{name}`, which has a taint and no agent"
+                )));
             } else {
                 status
                     .absent
@@ -174,70 +198,62 @@ fn no_agent() -> String {
 }
 
 impl TestbedAdapter for NodeTestbedAdapter {
-    fn aliases(&self, in_file: &[NodeName], nodes: Vec<NodeName>) -> Vec<NodeName> {
-        match &self.selection.map {
-            // Treat the matrix's names as the names of the nodes, in order.
-            Some(NodeMap::Sorted) if in_file.len() == nodes.len() => in_file.to_vec(),
-            Some(NodeMap::Pairs(pairs)) => pairs.iter().map(|(own, _)| own.clone()).collect(),
-            _ => nodes,
+    fn facts(&self) -> TestbedFacts {
+        let names_in_files = match &self.selection.map {
+            None => NamesInFiles::Own,
+            Some(NodeMap::Sorted) => NamesInFiles::Any,
+            Some(NodeMap::Pairs(pairs)) => {
+                NamesInFiles::Mapped(pairs.iter().map(|(own, _)| own.clone()).collect())
+            }
+        };
+
+        TestbedFacts {
+            is_local: false,
+            has_real_network: false,
+            delays_all_addresses: false,
+            shared_links: None,
+            tcp: None,
+            names_in_files,
+            advice_on_mismatch: Some(
+                "choose nodes with --selector or --map, or use the cluster's node names in the matrix",
+            ),
         }
     }
 
-    fn advice_on_mismatch(&self) -> Option<&'static str> {
-        Some("choose nodes with --selector or --map, or use the cluster's node names in the matrix")
+    fn fit(&self, table: IntendedNetwork, _source: &str) -> Result<IntendedNetwork, TestbedError> {
+        Ok(table)
     }
 
-    /// Returns, for each node, selectors for the traffic that is never impaired: essential
-    /// services, such as the kubelet, at the node's own addresses. The same ports on pods are still
-    /// delayed.
-    fn protected(&self) -> Vec<Vec<PacketSelector>> {
-        self.nodes
-            .iter()
-            .map(|node| {
-                node.addresses
-                    .iter()
-                    .flat_map(|address| {
-                        let prefix = (*address).into();
-                        self.protected
-                            .iter()
-                            .map(move |&service| PacketSelector { prefix, service })
-                    })
-                    .collect()
-            })
-            .collect()
+    fn regions(&self) -> Regions {
+        Regions::default()
+    }
+
+    fn scope(&self, nodes: &[Node]) -> NameScope {
+        NameScope {
+            protected: self.protected(),
+            ..NameScope::new(nodes, &Regions::default())
+        }
     }
 
     fn claim(
         &mut self,
         testbed: &mut dyn Testbed,
         holder: &DelayHolder,
+        kind: ClaimKind,
     ) -> Result<(), TestbedError> {
-        self.objects().ensure_none()?;
-        wait_for_hold(testbed, holder)
-    }
-
-    fn claim_to_detach(
-        &mut self,
-        testbed: &mut dyn Testbed,
-        holder: &DelayHolder,
-    ) -> Result<(), TestbedError> {
-        let shared = DelayHolder {
-            token: NODE_DELAYS_TOKEN.to_owned(),
-            ..holder.clone()
-        };
-        wait_for_hold(testbed, &shared)
-    }
-
-    fn refresh_nodes(
-        &mut self,
-        testbed: &mut Box<dyn Testbed>,
-        interval: Duration,
-    ) -> Result<(), TestbedError> {
-        let updated = self
-            .lookup
-            .update(&self.selection, interval, &mut self.nodes);
-        longhaul_agent_client::follow_pods(&mut **testbed, hosts(&self.nodes)?)?;
-        updated
+        match kind {
+            ClaimKind::Hold => {
+                self.objects().ensure_none()?;
+                wait_for_hold(testbed, holder)
+            }
+            ClaimKind::Detach => {
+                let shared = DelayHolder {
+                    token: NODE_DELAYS_TOKEN.to_owned(),
+                    ..holder.clone()
+                };
+                wait_for_hold(testbed, &shared)
+            }
+        }
     }
 
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
@@ -246,8 +262,15 @@ impl TestbedAdapter for NodeTestbedAdapter {
         })
     }
 
-    fn notes(&self, rows: &[Row]) -> Vec<String> {
-        Vec::from_iter(self.exceptions(rows.iter().flat_map(|row| &row.exclusions)))
+    fn notes(&self, rows: &[Row]) -> Vec<Message> {
+        Vec::from_iter(
+            self.exceptions(rows.iter().flat_map(|row| &row.exclusions))
+                .map(Message::result),
+        )
+    }
+
+    fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
+        agent_rules(testbed)
     }
 
     fn change(
@@ -303,26 +326,6 @@ impl TestbedAdapter for NodeTestbedAdapter {
         Ok(outcome)
     }
 
-    fn replay_storage(
-        &self,
-        nodes: &[topology::Node],
-        timelines: &dyn Fn() -> Vec<ReplayRequest>,
-    ) -> Result<ReplayStorage, TestbedError> {
-        let store = NodeTimelineStore {
-            kubectl: self.selection.kubectl.clone(),
-            selector: self.objects().selector.map(str::to_owned),
-            nodes: self.nodes.clone(),
-            ends: nodes.to_vec(),
-            needs_earlier_form: self.needs_earlier_form,
-        };
-        Ok(
-            match store.obstacle(&timelines(), self.outdated.as_deref())? {
-                Some(why) => ReplayStorage::Unavailable(why),
-                None => ReplayStorage::Objects(Box::new(store)),
-            },
-        )
-    }
-
     fn detach(
         &mut self,
         testbed: &mut dyn Testbed,
@@ -347,21 +350,61 @@ impl TestbedAdapter for NodeTestbedAdapter {
             .keep(row_specs(testbed.nodes(), rows), SystemTime::now() + stay)
     }
 
+    fn replay_storage(
+        &self,
+        nodes: &[Node],
+        timelines: &dyn Fn() -> Vec<ReplayRequest>,
+    ) -> Result<ReplayStorage, TestbedError> {
+        let store = NodeTimelineStore {
+            kubectl: self.selection.kubectl.clone(),
+            selector: self.objects().selector.map(str::to_owned),
+            nodes: self.nodes.clone(),
+            ends: nodes.to_vec(),
+            needs_earlier_form: self.needs_earlier_form,
+        };
+        Ok(
+            match store.obstacle(&timelines(), self.outdated.as_deref())? {
+                Some(why) => ReplayStorage::Unavailable(why),
+                None => ReplayStorage::Objects(Box::new(store)),
+            },
+        )
+    }
+
+    fn tracker(&mut self) -> Option<&mut dyn NodeTracker> {
+        Some(self)
+    }
+
+    fn fault_witness(&mut self) -> Option<&mut dyn FaultWitness> {
+        None
+    }
+}
+
+impl NodeTracker for NodeTestbedAdapter {
     fn maintain(
         &mut self,
         _testbed: &mut Box<dyn Testbed>,
+        is_forced: bool,
     ) -> Result<Vec<MonitorEvent>, TestbedError> {
-        self.watch(false)
+        self.watch(is_forced)
+    }
+
+    fn refresh_nodes(
+        &mut self,
+        testbed: &mut Box<dyn Testbed>,
+        interval: Duration,
+    ) -> Result<(), TestbedError> {
+        let updated = self
+            .lookup
+            .update(&self.selection, interval, &mut self.nodes);
+        longhaul_agent_client::follow_pods(&mut **testbed, hosts(&self.nodes)?)?;
+        updated
     }
 
     fn find_newcomers(&mut self, is_final: bool) -> Result<Vec<MonitorEvent>, TestbedError> {
         self.watch(is_final)
     }
 
-    fn settle(
-        &mut self,
-        _testbed: &mut Box<dyn Testbed>,
-    ) -> Result<Vec<MonitorEvent>, TestbedError> {
-        self.watch(true)
+    fn follower(&mut self) -> Option<&mut dyn DelayFollower> {
+        None
     }
 }

@@ -8,21 +8,18 @@ use super::super::{pod_cleanup, pod_delays_objects};
 use super::{NodeSelection, hosts, without_testbed};
 use crate::DELAYS_KIND;
 use longhaul_agent_client::needs_earlier_form;
+use longhaul_core::message::{Message, results};
 use longhaul_core::topology::NodeName;
-use longhaul_network::intended::IntendedNetwork;
+use longhaul_network::intended::{IntendedNetwork, LookupNode};
 use longhaul_rescheduler::moves;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::{
-    CleanupReport, ConnectPurpose, ConnectedTestbed, DelayExpiry, OperationReport,
-    TestbedSelection, TrialNodes, UnresolvedDelays,
+    CleanupReport, ClusterSelection, ConnectPurpose, ConnectedTestbed, DelayDeclaration,
+    DelayExpiry, OperationReport, TestbedSelection, TrialNodes, UnresolvedDelays,
 };
 use serde_json::Value;
 
 impl TestbedSelection for NodeSelection {
-    fn missed_traffic(&self, table: &IntendedNetwork) -> Vec<String> {
-        missed_services(table, || all_port_mappings(&self.kubectl))
-    }
-
     fn connect(&self, purpose: ConnectPurpose) -> Result<ConnectedTestbed, TestbedError> {
         let mut nodes = self.nodes(purpose)?;
         let mut warning = None;
@@ -31,7 +28,7 @@ impl TestbedSelection for NodeSelection {
         }
 
         let mut testbed = self.connect_nodes(nodes)?;
-        testbed.warnings.extend(warning);
+        testbed.warnings.extend(warning.map(Message::warning));
         Ok(testbed)
     }
 
@@ -40,6 +37,57 @@ impl TestbedSelection for NodeSelection {
         let nodes = self.nodes(ConnectPurpose::Inspect)?;
         self.objects_of(&nodes).ensure_none()?;
         super::super::trial_nodes::connect(&self.kubectl, hosts(&nodes)?, names.len())
+    }
+
+    fn clear(&self) -> Result<OperationReport, TestbedError> {
+        let mut report = match self.delete_objects()? {
+            (deleted, None) => OperationReport::success(without_testbed(deleted)),
+            (deleted, Some(nodes)) => {
+                let mut testbed = self.connect_nodes(nodes)?;
+                let cleared = testbed.clear()?;
+                match deleted {
+                    0 => cleared,
+                    _ => OperationReport::success(format!(
+                        "cleared {testbed}: deleted the {DELAYS_KIND} objects of {deleted} nodes"
+                    )),
+                }
+            }
+        };
+        let remaining = pod_delays_objects::describe_active(&self.kubectl)?;
+        report.is_success = remaining.is_empty();
+        report.lines.extend(results(remaining));
+        Ok(report)
+    }
+
+    fn sweep(&self, dry_run: bool) -> Result<Option<CleanupReport>, TestbedError> {
+        let report = || self.sweep_nodes(dry_run);
+        if self.is_whole() {
+            return pod_cleanup::suspend_before(&self.kubectl, dry_run, report).map(Some);
+        }
+        report().map(Some)
+    }
+
+    fn members(&self) -> Result<Option<Vec<LookupNode>>, TestbedError> {
+        Ok(None)
+    }
+
+    fn cluster(&mut self) -> Option<&mut dyn ClusterSelection> {
+        Some(self)
+    }
+}
+
+impl ClusterSelection for NodeSelection {
+    fn leave_out_new_nodes(
+        &mut self,
+        in_file: &[NodeName],
+        purpose: ConnectPurpose,
+    ) -> Result<Vec<String>, TestbedError> {
+        self.left_out = self.new_nodes(in_file, purpose)?;
+        Ok(self.left_out.iter().cloned().collect())
+    }
+
+    fn missed_traffic(&self, table: &IntendedNetwork) -> Vec<String> {
+        missed_services(table, || all_port_mappings(&self.kubectl))
     }
 
     fn objects(
@@ -65,44 +113,11 @@ impl TestbedSelection for NodeSelection {
         Ok(client.list(row_specs(testbed.nodes(), rows), expiry))
     }
 
-    fn leave_out_new_nodes(
-        &mut self,
-        in_file: &[NodeName],
-        purpose: ConnectPurpose,
-    ) -> Result<Vec<String>, TestbedError> {
-        self.left_out = self.new_nodes(in_file, purpose)?;
-        Ok(self.left_out.iter().cloned().collect())
-    }
-
-    fn clear(&self) -> Result<OperationReport, TestbedError> {
-        let mut report = match self.delete_objects()? {
-            (deleted, None) => OperationReport::success(without_testbed(deleted)),
-            (deleted, Some(nodes)) => {
-                let mut testbed = self.connect_nodes(nodes)?;
-                let cleared = testbed.clear()?;
-                match deleted {
-                    0 => cleared,
-                    _ => OperationReport::success(format!(
-                        "cleared {testbed}: deleted the {DELAYS_KIND} objects of {deleted} nodes"
-                    )),
-                }
-            }
-        };
-        let remaining = pod_delays_objects::describe_active(&self.kubectl)?;
-        report.is_success = remaining.is_empty();
-        report.lines.extend(remaining);
-        Ok(report)
-    }
-
     fn activity(&self) -> Vec<String> {
         moves::client::activity(&self.kubectl)
     }
 
-    fn sweep(&self, dry_run: bool) -> Result<Option<CleanupReport>, TestbedError> {
-        let report = || self.sweep_nodes(dry_run);
-        if self.is_whole() {
-            return pod_cleanup::suspend_before(&self.kubectl, dry_run, report).map(Some);
-        }
-        report().map(Some)
+    fn declaration(&self) -> Option<&dyn DelayDeclaration> {
+        None
     }
 }

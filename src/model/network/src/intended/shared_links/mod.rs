@@ -21,8 +21,8 @@ pub(crate) use self::link_changes::{converge, with_default_queue};
 pub(crate) use self::link_set::LinkSet;
 pub use self::notes::link_notes;
 use super::resolved_rule::NodePair;
-use super::setting_warnings::as_note;
 use super::{ImpairmentFileErrorKind, IntendedNetwork};
+use longhaul_core::message::Message;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_shaping::{Impairment, LossModel, PathImpairments, Topology};
 
@@ -105,8 +105,8 @@ impl IntendedNetwork {
 
     /// Returns a note if links have rates that their paths do not share.
     #[doc(hidden)]
-    pub fn unshared_note(&self) -> Option<String> {
-        self.unshared_remark().map(as_note)
+    pub fn unshared_note(&self) -> Option<Message> {
+        self.unshared_remark().map(Message::note)
     }
 
     pub(super) fn unshared_remark(&self) -> Option<String> {

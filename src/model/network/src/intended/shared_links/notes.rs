@@ -2,8 +2,9 @@
 
 use super::import::ImportedLinks;
 use crate::intended::resolved_rule::NodePair;
-use crate::intended::setting_warnings::{as_note, describe_paths};
+use crate::intended::setting_warnings::describe_paths;
 use crate::intended::{DelayChange, IntendedNetwork, PathRule};
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
 use longhaul_shaping::{Hop, Impairment, Route};
@@ -13,10 +14,10 @@ use longhaul_shaping::{Hop, Impairment, Route};
 pub fn link_notes<'a>(
     names: &[NodeName],
     paths: impl IntoIterator<Item = (NodePair, &'a Impairment)>,
-) -> Vec<String> {
+) -> Vec<Message> {
     link_remarks(names, paths)
         .into_iter()
-        .map(as_note)
+        .map(Message::note)
         .collect()
 }
 

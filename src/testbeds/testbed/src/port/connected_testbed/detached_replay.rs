@@ -9,7 +9,7 @@ use longhaul_network::timeline::Timeline;
 impl ConnectedTestbed {
     /// Returns advice for a file whose nodes do not match the testbed.
     pub fn advice_on_mismatch(&self) -> Option<&'static str> {
-        self.adapter.advice_on_mismatch()
+        self.facts.advice_on_mismatch
     }
 
     /// Returns the place in which a detached replay of `timeline` is kept.

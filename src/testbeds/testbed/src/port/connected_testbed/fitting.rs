@@ -24,7 +24,7 @@ impl ConnectedTestbed {
     /// Returns the names under which the testbed's nodes appear in a file, given the file's node
     /// names `in_file`.
     pub fn aliases(&self, in_file: &[NodeName]) -> Vec<NodeName> {
-        self.adapter.aliases(in_file, self.names())
+        self.facts.names_in_files.resolve(in_file, self.names())
     }
 
     /// Converts a delay table read from a file into a table between the testbed's nodes, in node
@@ -56,7 +56,7 @@ impl ConnectedTestbed {
     ) -> Result<IntendedNetwork, TestbedError> {
         let names = self.aliases(spread.matrix().names());
         let ordered = in_order(&names, &self.to_string(), spread, source).map_err(|error| {
-            match self.adapter.advice_on_mismatch() {
+            match self.facts.advice_on_mismatch {
                 Some(advice) => mismatch(format!("{advice}: {error}")),
                 None => error,
             }

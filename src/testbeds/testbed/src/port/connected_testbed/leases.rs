@@ -39,7 +39,7 @@ pub(super) fn earliest_end(
     stay: Duration,
 ) -> Result<SystemTime, TestbedError> {
     let requested = SystemTime::now() + stay;
-    if testbed.member_hosts().is_none() {
+    if !testbed.agents().remember_members {
         return Ok(requested);
     }
 

@@ -9,6 +9,7 @@ use crate::membership::{list, unnamed_holders};
 use crate::port::AdapterStatus;
 use crate::reconcile::Observation;
 use longhaul_agent::protocol::NodeStatus;
+use longhaul_core::message::Message;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_network::intended::Expiry;
 
@@ -47,7 +48,7 @@ impl ConnectedTestbed {
     }
 
     /// Returns warnings about traffic that the impairments miss, or hit unintentionally.
-    pub fn layout_warnings(&self) -> Vec<String> {
+    pub fn layout_warnings(&self) -> Vec<Message> {
         let layout = self.testbed.layout().into_iter();
         let warnings = layout.flat_map(|layout| &layout.warnings);
         warnings.chain(&self.warnings).cloned().collect()
@@ -55,7 +56,7 @@ impl ConnectedTestbed {
 
     /// Returns the list of members that hold delays or rules, but that this command does not name.
     pub fn unnamed_members(&mut self) -> Result<Option<String>, TestbedError> {
-        if self.testbed.member_hosts().is_none() {
+        if !self.testbed.agents().remember_members {
             return Ok(None);
         }
         let statuses = self.testbed.statuses()?;

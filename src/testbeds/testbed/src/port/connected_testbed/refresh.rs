@@ -36,7 +36,7 @@ impl ConnectedTestbed {
         let survey = self.survey()?;
         refuse_replay(&self.identity, self.testbed.statuses()?.iter().flatten())?;
         let mut holder = this_command("apply --refresh");
-        if !self.adapter.is_local() {
+        if !self.facts.is_local {
             SHARED_TOKEN.clone_into(&mut holder.token);
         }
         self.claim_to_detach(&holder)?;

@@ -6,6 +6,7 @@ use crate::membership::is_replaying;
 use crate::port::OperationReport;
 use crate::real_delays::RealDelays;
 use longhaul_agent::protocol::{Request, Response};
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::OneLine;
 use longhaul_network::intended::{ChangedSetting, NetworkChanges, NetworkState};
 use longhaul_shaping::Row;
@@ -48,8 +49,12 @@ impl ConnectedTestbed {
         let mut report = OperationReport::success(self.cleared_line(operations));
         report.is_success = remainder.is_none();
         match (remainder, removed) {
-            (Some(remainder), _) => report.lines.push(format!("FAIL: {remainder}")),
-            (None, Some(removed)) => report.lines.insert(0, format!("removed: {removed}")),
+            (Some(remainder), _) => report
+                .lines
+                .push(Message::failure(format!("FAIL: {remainder}"))),
+            (None, Some(removed)) => report
+                .lines
+                .insert(0, Message::result(format!("removed: {removed}"))),
             (None, None) => {}
         }
         Ok(report)
@@ -58,11 +63,16 @@ impl ConnectedTestbed {
     /// Ends this command's use of the nodes: removes the delays of those that respond, and reports
     /// the others.
     pub fn release(&mut self) -> Result<OperationReport, TestbedError> {
-        self.adapter.release();
+        if let Some(follower) = self.follower() {
+            follower.release();
+        }
+
         RealDelays::forget(self);
-        let others = self
-            .unnamed_members()?
-            .map(|names| format!("note: further members may still hold delays or rules: {names}"));
+        let others = self.unnamed_members()?.map(|names| {
+            Message::note(format!(
+                "further members may still hold delays or rules: {names}"
+            ))
+        });
         self.testbed.reserve()?;
         let requests = (0..self.nodes().len()).map(|node| (node, Request::Clear));
         let answers = self.testbed.ask(requests.collect());
@@ -74,17 +84,17 @@ impl ConnectedTestbed {
                 Ok(Response::Cleared { operations: own }) => operations += own,
                 // A container that has exited has no network left to clear.
                 _ if self.testbed.has_exited(node) => {}
-                failed => notes.push(format!(
-                    "note: `{}` is unreachable ({}) and was not cleared; its agent removes the \
+                failed => notes.push(Message::note(format!(
+                    "`{}` is unreachable ({}) and was not cleared; its agent removes the \
                      delays when its lease expires",
                     self.nodes()[node].name,
                     OneLine(crate::node_operations::failure_of(failed))
-                )),
+                ))),
             }
         }
         Ok(OperationReport {
             is_success: notes.is_empty(),
-            lines: [self.cleared_line(operations)]
+            lines: [Message::result(self.cleared_line(operations))]
                 .into_iter()
                 .chain(notes)
                 .chain(others)

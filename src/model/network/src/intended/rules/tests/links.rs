@@ -227,9 +227,8 @@ fn replacing_a_network_reports_what_it_loses() {
         .unwrap();
     let before = NetworkState::from_rows(&scope, &rules.rows(&scope, &base));
     let plain = NetworkState::from_rows(&scope, &super::base(&scope, 20));
-    let notes = NetworkChanges::between(&before, &plain)
-        .notes(false)
-        .join("\n");
+    let notes = NetworkChanges::between(&before, &plain).notes(false);
+    let notes = longhaul_core::message::texts(notes).join("\n");
     for part in [
         "removes rate on 2 paths",
         "link `ab`",

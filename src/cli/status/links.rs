@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::override_lines::LinkOverride;
+use crate::cli::override_lines::LinkOverride;
 use longhaul_agent::protocol::NodeStatus;
+use longhaul_core::message::{Message, results};
 use longhaul_shaping::Topology;
 use longhaul_testbed::link_counters::LinkUsage;
 use longhaul_testbed::port::ConnectedTestbed;
@@ -43,14 +44,16 @@ impl LinkStatus {
         })
     }
 
-    pub(super) fn lines(&self) -> Vec<String> {
+    pub(super) fn lines(&self) -> Vec<Message> {
         let Some(topology) = &self.topology else {
             return Vec::new();
         };
-        let mut lines = shared_link_lines(topology, &self.usage);
+        let mut lines: Vec<_> = results(shared_link_lines(topology, &self.usage)).collect();
         if lines.len() > SHOWN {
             let more = lines.drain(SHOWN..).count();
-            lines.push(format!("and {more} more link directions; --json lists all"));
+            lines.push(Message::result(format!(
+                "and {more} more link directions; --json lists all"
+            )));
         }
         let mut pending: Vec<&str> = (topology.hops.iter())
             .filter(|hop| hop.is_failed != hop.is_avoided)
@@ -58,16 +61,15 @@ impl LinkStatus {
             .collect();
         pending.dedup();
         lines.extend(pending.into_iter().map(|link| {
-            format!(
-                "note: routes have not converged since link {link} changed; if `longhaul set` was \
+            Message::note(format!(
+                "routes have not converged since link {link} changed; if `longhaul set` was \
              interrupted, run it again"
-            )
+            ))
         }));
         if topology.has_rates() && !topology.is_shared() {
-            lines.push(
-                "note: the bandwidth of these links is not shared; each path gets the full rate"
-                    .to_owned(),
-            );
+            lines.push(Message::note(
+                "the bandwidth of these links is not shared; each path gets the full rate",
+            ));
         }
         lines
     }

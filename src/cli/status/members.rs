@@ -5,6 +5,7 @@ use std::time::SystemTime;
 use humantime::format_rfc3339_seconds;
 use serde_json::{Value, json};
 
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeName;
 use longhaul_testbed::port::{ConnectedTestbed, NodeListing};
 
@@ -37,20 +38,20 @@ impl MemberNotes {
     }
 
     /// Returns the lines for a testbed of this many `nodes`.
-    pub(super) fn lines(&self, nodes: usize) -> impl Iterator<Item = String> {
+    pub(super) fn lines(&self, nodes: usize) -> impl Iterator<Item = Message> {
         let ends = self.ends.iter().map(move |(end, names)| {
             let line = format!("the applied delays end at {}", format_rfc3339_seconds(*end));
             let names: Vec<&str> = names.iter().map(NodeName::as_str).collect();
             if names.len() == nodes {
-                line
+                Message::result(line)
             } else {
-                format!("{line} on {}", names.join(","))
+                Message::result(format!("{line} on {}", names.join(",")))
             }
         });
         ends.chain(
             self.unnamed
                 .iter()
-                .map(|names| format!("note: further members are not shown: {names}")),
+                .map(|names| Message::note(format!("further members are not shown: {names}"))),
         )
     }
 }

@@ -2,7 +2,7 @@
 
 use comfy_table::ColumnConstraint;
 
-use super::output_formatting;
+use crate::cli::output_formatting;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_console::output;
 use longhaul_core::message::Message;
