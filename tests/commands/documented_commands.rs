@@ -88,7 +88,7 @@ fn pages(folder: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
         let path = entry.path();
-        let is_skipped = ["target", "runs", "fixtures", ".git"].map(OsString::from);
+        let is_skipped = ["target", "runs", ".git"].map(OsString::from);
         if entry.file_type().unwrap().is_dir() && !is_skipped.contains(&entry.file_name()) {
             found.extend(pages(&path));
         } else if path.extension().is_some_and(|extension| extension == "md") {

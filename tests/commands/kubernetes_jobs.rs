@@ -98,8 +98,8 @@ fn job_ends_although_sidecars_run() {
 fn job_of_version_0_3_ends_although_sidecars_run() {
     let cluster = Cluster::new("sidecar sidecar");
     cluster.run(&format!("{JOB} --detach"), 0);
-    let record = include_str!("../compat/fixtures/279beea7/job-kubernetes/job/job.json");
-    cluster.write("run/job/job.json", record);
+    let record = longhaul_harness::fixtures::text("0.3.0", "job-kubernetes/job/job.json");
+    cluster.write("run/job/job.json", &record);
     cluster.run(JOB, 0);
     assert!(!cluster.has("Job.json"));
 }

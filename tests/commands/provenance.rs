@@ -297,8 +297,7 @@ fn merge_is_repeated_after_a_crash() {
 fn run_of_0_2_merges_with_its_extended_copy() {
     let directory = tempfile::tempdir().unwrap();
     let folder = directory.path();
-    let fixture =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/fixtures/b4d275b7/chains");
+    let fixture = longhaul_harness::fixtures::folder("0.2.0").join("chains");
     for run in ["old", "grown"] {
         let copied = Command::new("cp")
             .arg("-r")

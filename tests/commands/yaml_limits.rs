@@ -51,7 +51,8 @@ fn events_of_a_plan() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("net.csv"), ",n1,n2\nn1,0,20\nn2,20,0\n").unwrap();
     let file = folder.path().join("plan.yaml");
-    let plan = include_str!("../compat/fixtures/plan.yaml").replace("[Paris, Oslo]", "[n1, n2]");
+    let plan = longhaul_harness::fixtures::text("0.1.0", "plan.yaml");
+    let plan = plan.replace("[Paris, Oslo]", "[n1, n2]");
 
     let max = stated_limit(" events of a plan");
     assert_limit(max, "250000 values", |count| {

@@ -1,8 +1,8 @@
 //! Checks that the current version opens the files that the first release (commit 607e6be) wrote or
 //! read.
 //!
-//! `fixtures/` holds that version's files, without images. Its stored experiment lacks the last of
-//! four trials.
+//! `fixtures/0.1.0.tar.gz` holds that version's files, without images. Its stored experiment lacks
+//! the last of four trials.
 
 #![allow(clippy::unwrap_used)]
 
@@ -12,9 +12,10 @@ use std::process::{Command, Output};
 
 use longhaul::inventory;
 use longhaul::storage::folder::{Maker, made_by};
+use longhaul_harness::fixtures;
 
-pub(crate) fn fixtures() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/fixtures")
+fn stored() -> PathBuf {
+    fixtures::folder("0.1.0")
 }
 
 fn longhaul(folder: &Path, line: &str) -> Output {
@@ -83,7 +84,7 @@ fn first_release_files_are_read() {
             "services: 1, instances: 1",
         ),
     ] {
-        let output = longhaul(&fixtures(), line);
+        let output = longhaul(&stored(), line);
         assert!(
             output.status.success() && printed(&output).contains(expected),
             "{line}: {}",
@@ -100,10 +101,10 @@ fn run_from_first_release_can_be_resumed() {
         ("run", Maker::Run),
     ];
     for (name, maker) in folders {
-        assert_eq!(made_by(&fixtures().join(name)), Some(maker), "{name}");
+        assert_eq!(made_by(&stored().join(name)), Some(maker), "{name}");
     }
     let folder = tempfile::tempdir().unwrap();
-    copy(&fixtures(), folder.path());
+    copy(&stored(), folder.path());
     let output = longhaul(folder.path(), "report run --output paper");
     assert!(
         printed(&output).contains("3 of 4 trials"),
@@ -123,15 +124,15 @@ fn run_from_first_release_can_be_resumed() {
         );
     }
     let trial = |folder: &Path| fs::read(folder.join("run/trials/p0-t0-r0-s0/trial.json")).unwrap();
-    assert_eq!(trial(folder.path()), trial(&fixtures()), "it ran again");
+    assert_eq!(trial(folder.path()), trial(&stored()), "it ran again");
 }
 
-/// `fixtures/e2ccf95` holds the files written by the second release (commit e2ccf95), without
-/// images and HTML pages.
+/// The second release (commit e2ccf95) still called itself 0.1.0. Its archive holds the files that
+/// it wrote, without images and HTML pages.
 #[test]
 fn generates_reports_for_second_release_runs() {
     let folder = tempfile::tempdir().unwrap();
-    copy(&fixtures().join("e2ccf95"), folder.path());
+    copy(&fixtures::folder("0.1.0+e2ccf95"), folder.path());
     for (name, maker) in [("verify", Maker::Verify), ("replay", Maker::Replay)] {
         assert_eq!(made_by(&folder.path().join(name)), Some(maker), "{name}");
     }
@@ -158,7 +159,7 @@ fn generates_reports_for_second_release_runs() {
 
 #[test]
 fn first_release_inventory_is_read() {
-    let text = fs::read_to_string(fixtures().join("hosts.yaml")).unwrap();
+    let text = fs::read_to_string(stored().join("hosts.yaml")).unwrap();
     assert_eq!(
         inventory::parse("hosts.yaml", &text).unwrap().hosts.len(),
         2

@@ -8,11 +8,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use longhaul_harness::skip_without_namespaces;
+use longhaul_harness::{fixtures, skip_without_namespaces};
 use nix::fcntl::{Flock, FlockArg};
 use serde_json::{Value, json};
 
-use crate::files::fixtures;
 use crate::recorded::{Session, missing, name, sessions};
 
 const LAB: &str = include_str!("recorded/lab.txt");
@@ -128,7 +127,7 @@ fn current_lab_accepts_requests_from_first_release() {
     succeed(folder.path(), "lab up near.csv --name left --detach");
     let control = folder.path().join("run/left/control");
     let repeated = std::panic::catch_unwind(|| {
-        let released = read_json(&fixtures().join("b4d275b7/files/lab-registry.json"));
+        let released = read_json(&fixtures::folder("0.2.0").join("files/lab-registry.json"));
         let current = read_json(&control.with_file_name("lab.json"));
         assert_eq!(missing(&released, &current), None);
         for session in &sessions(LAB) {

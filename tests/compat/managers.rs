@@ -5,9 +5,10 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use longhaul_harness::fixtures;
 use serde_json::Value;
 
-use crate::files::{copy, fixtures};
+use crate::files::copy;
 
 /// A manager process that is killed on drop.
 struct Manager(Child);
@@ -25,17 +26,17 @@ fn view(folder: &Path, manager: usize) -> Option<Value> {
 
 #[test]
 fn resumes_from_state_saved_by_commit_e2ccf95() {
-    assert_resumes("e2ccf95", 7400, 570);
+    assert_resumes("0.1.0+e2ccf95", 7400, 570);
 }
 
 #[test]
 fn resumes_from_state_saved_by_commit_b4d275b7() {
-    assert_resumes("b4d275b7", 7401, 395);
+    assert_resumes("0.2.0", 7401, 395);
 }
 
 #[test]
 fn finishes_migration_interrupted_in_commit_279beea7() {
-    let folder = assert_resumes("279beea7", 7402, 395);
+    let folder = assert_resumes("0.3.0", 7402, 395);
     let steps = fs::read_to_string(folder.path().join("steps.txt")).unwrap();
     // The first five steps ran before the interruption. A new leader may repeat a step.
     let mut steps: Vec<&str> = steps.lines().skip(5).collect();
@@ -53,7 +54,7 @@ fn finishes_migration_interrupted_in_commit_279beea7() {
 /// and keep the saved placement. Returns their folder.
 fn assert_resumes(release: &str, port: u16, cut: u64) -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
-    copy(&fixtures().join(release).join("manager"), folder.path());
+    copy(&fixtures::folder(release).join("manager"), folder.path());
     let domains = ["us-east4", "europe-west3", "asia-southeast1"]
         .iter()
         .zip(1..);

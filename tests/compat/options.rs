@@ -4,8 +4,7 @@ use std::fs;
 
 use clap::{Command, CommandFactory};
 use longhaul::cli::Cli;
-
-use crate::files::fixtures;
+use longhaul_harness::fixtures;
 
 /// Returns `true` if `line`, such as `lab up --detach`, names a command or one of its options.
 fn is_offered(mut command: &Command, line: &str) -> bool {
@@ -33,15 +32,15 @@ fn released_options_are_still_accepted() {
     assert!(!is_offered(&command, "lab up --no-such-option"));
     assert!(!is_offered(&command, "lab sideways"));
     for (release, count) in [
-        ("e2ccf95", 430),
-        ("b4d275b7", 630),
-        ("279beea7", 804),
-        ("a64db269", 898),
-        ("043886de", 979),
-        ("b461295b", 1149),
-        ("40962d57", 1292),
+        ("0.1.0+e2ccf95", 430),
+        ("0.2.0", 630),
+        ("0.3.0", 804),
+        ("0.4.0", 898),
+        ("0.5.0", 979),
+        ("0.6.0", 1149),
+        ("0.7.0", 1292),
     ] {
-        let list = fs::read_to_string(fixtures().join(release).join("commands.txt")).unwrap();
+        let list = fs::read_to_string(fixtures::folder(release).join("commands.txt")).unwrap();
         assert_eq!(list.lines().count(), count);
         let missing: Vec<&str> = list
             .lines()

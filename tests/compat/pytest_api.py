@@ -8,14 +8,16 @@ import ast
 import importlib
 import inspect
 import re
+import subprocess
 import sys
+import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from types import ModuleType
 
 COMPAT = Path(__file__).resolve().parent
 PACKAGE = "pytest_longhaul"
-RELEASES = ("a64db269", "043886de", "b461295b", "40962d57")
+RELEASES = ("0.4.0", "0.5.0", "0.6.0", "0.7.0")
 PROTOCOLS = ("__init__", "__enter__", "__exit__")
 Parameter = inspect.Parameter
 
@@ -29,6 +31,14 @@ def load(folder: Path) -> ModuleType:
     for name in [name for name in sys.modules if name.split(".")[0] == PACKAGE]:
         del sys.modules[name]
     return package
+
+
+def unpack(release: str, parent: str) -> Path:
+    """Unpacks the package of a release into a new folder in `parent`."""
+    folder = tempfile.mkdtemp(dir=parent)
+    archive = COMPAT / f"fixtures/{release}.tar.gz"
+    subprocess.run(["tar", "--no-same-owner", "-C", folder, "-xf", archive, f"./{PACKAGE}"], check=True)
+    return Path(folder)
 
 
 def signature_breaks(old: Callable[..., object], new: Callable[..., object]) -> Iterator[str]:
@@ -86,9 +96,9 @@ def breaks(old: ModuleType, new: ModuleType) -> Iterator[str]:
         yield f"the option {option} is missing"
 
 
-def check_comparison() -> None:
+def check_comparison(folder: Path) -> None:
     """Fails unless the comparison finds planted breaks."""
-    released, changed = (load(COMPAT / "fixtures/a64db269") for _ in range(2))
+    released, changed = (load(folder) for _ in range(2))
     del changed.Lab.heal
     changed.Lab.port = changed.Lab.reject
     found = "\n".join(breaks(released, changed))
@@ -97,11 +107,12 @@ def check_comparison() -> None:
 
 if __name__ == "__main__":
     sys.dont_write_bytecode = True
-    check_comparison()
     current = load(COMPAT.parent.parent / "clients/python")
-    problems = [
-        f"{release}: {problem}"
-        for release in RELEASES
-        for problem in breaks(load(COMPAT / "fixtures" / release), current)
-    ]
+    with tempfile.TemporaryDirectory() as scratch:
+        check_comparison(unpack(RELEASES[0], scratch))
+        problems = [
+            f"{release}: {problem}"
+            for release in RELEASES
+            for problem in breaks(load(unpack(release, scratch)), current)
+        ]
     sys.exit("\n".join(problems) or None)

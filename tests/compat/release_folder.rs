@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+use longhaul_harness::fixtures;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::files::{copy, fixtures};
+use crate::files::copy;
 use crate::recorded::missing;
 use crate::v0_2::text;
 
@@ -29,7 +30,7 @@ impl Folder {
     }
 
     pub(crate) fn stored(&self, name: &str) -> PathBuf {
-        fixtures().join(self.release).join(name)
+        fixtures::folder(self.release).join(name)
     }
 
     pub(crate) fn join(&self, name: &str) -> PathBuf {

@@ -4,9 +4,8 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use longhaul_harness::{programs, skip_without_namespaces};
+use longhaul_harness::{fixtures, programs, skip_without_namespaces};
 
-use crate::files::fixtures;
 use crate::release_folder::Folder;
 use crate::v0_2::text;
 
@@ -29,7 +28,7 @@ balancing:
 const NODE_OPTIONS: &str = "--map=sorted --no-protect --nodes-only";
 
 fn folder() -> Folder {
-    let folder = Folder::with("a64db269", &["traffic"]);
+    let folder = Folder::with("0.4.0", &["traffic"]);
     folder.write("net.csv", "a,b\n0,2\n2,0\n");
     folder.write("trace.csv", "time,from,to,delay\n0,a,b,5\n");
     folder.write("plan.yaml", PLAN);
@@ -119,7 +118,7 @@ fn unused_options_of_given_moves_only_add_a_warning() {
     programs::require("python3");
     let folder = folder();
     for name in ["kubectl", "pods.txt"] {
-        let input = fixtures().join("279beea7/traffic").join(name);
+        let input = fixtures::folder("0.3.0").join("traffic").join(name);
         symlink(input, folder.join(name)).unwrap();
     }
     fs::create_dir(folder.join("secrets")).unwrap();

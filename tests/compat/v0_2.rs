@@ -1,5 +1,5 @@
-//! Tests with files that release 0.2.0 (commit b4d275b7) wrote or read. `fixtures/b4d275b7` holds
-//! them unchanged, without images and HTML pages.
+//! Tests with files that release 0.2.0 (commit b4d275b7) wrote or read. `fixtures/0.2.0.tar.gz`
+//! holds them unchanged, without images and HTML pages.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,17 +7,17 @@ use std::process::Command;
 
 use longhaul::inventory;
 use longhaul::storage::folder::{Maker, made_by};
-use longhaul_harness::{programs, skip_without_namespaces};
+use longhaul_harness::{fixtures, programs, skip_without_namespaces};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::files::{copy, fixtures};
+use crate::files::copy;
 use crate::recorded::missing;
 
 const FIRST_TRIAL: &str = "trials/p0-t0-r0-s0";
 
 fn stored(name: &str) -> PathBuf {
-    fixtures().join("b4d275b7").join(name)
+    fixtures::folder("0.2.0").join(name)
 }
 
 /// Returns a temporary directory with copies of the fixture directories `names`.

@@ -1,5 +1,5 @@
-//! Tests with files that release 0.3.0 (commit 279beea7) wrote or read. `fixtures/279beea7` holds
-//! them unchanged, without images, HTML pages and LaTeX tables.
+//! Tests with files that release 0.3.0 (commit 279beea7) wrote or read. `fixtures/0.3.0.tar.gz`
+//! holds them unchanged, without images, HTML pages and LaTeX tables.
 //!
 //! Unit tests beside the code compare `ci.json` and `junit.xml`, and read the `Rescheduler` object
 //! and the traffic agent's answer.
@@ -11,19 +11,19 @@ use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 
 use longhaul::storage::folder::{Maker, made_by};
-use longhaul_harness::{programs, skip_without_namespaces};
+use longhaul_harness::{fixtures, programs, skip_without_namespaces};
 use longhaul_rescheduler::moves::{Phase, PodMove};
 use serde_json::{Value, json};
 
-use crate::files::{copy, fixtures};
+use crate::files::copy;
 use crate::recorded::missing;
 use crate::release_folder::{Folder, read};
 use crate::v0_2::{assert_same_fields, text};
 
-const RELEASE: &str = "279beea7";
+const RELEASE: &str = "0.3.0";
 
 fn stored(name: &str) -> PathBuf {
-    fixtures().join(RELEASE).join(name)
+    fixtures::folder(RELEASE).join(name)
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn finished_slurm_job_is_merged() {
 #[test]
 fn kubernetes_job_is_looked_up_in_its_cluster() {
     let folder = Folder::with(RELEASE, &["job-kubernetes"]);
-    symlink(fixtures().join("empty-cluster"), folder.join("kubectl")).unwrap();
+    symlink(stored("empty-cluster"), folder.join("kubectl")).unwrap();
     let printed = folder.resume(1, "job-kubernetes", "--on kubernetes");
     assert!(printed.contains("16 trials left"), "{printed}");
     let calls = text(folder.join("calls.txt"));

@@ -1,20 +1,19 @@
-//! Tests with files that release 0.4.0 (commit a64db269) wrote or read. `fixtures/a64db269` holds
-//! them unchanged, without images, HTML pages, LaTeX tables and captures.
+//! Tests with files that release 0.4.0 (commit a64db269) wrote or read. `fixtures/0.4.0.tar.gz`
+//! holds them unchanged, without images, HTML pages, LaTeX tables and captures.
 //!
 //! `pytest_api.py` compares the pytest plugin with the copy there.
 
 use std::os::unix::fs::symlink;
 
 use longhaul::storage::folder::{Maker, made_by};
-use longhaul_harness::{programs, skip_without_namespaces};
+use longhaul_harness::{fixtures, programs, skip_without_namespaces};
 use serde_json::Value;
 
-use crate::files::fixtures;
 use crate::recorded::missing;
 use crate::release_folder::{Folder, read};
 use crate::v0_2::{assert_same_fields, text};
 
-const RELEASE: &str = "a64db269";
+const RELEASE: &str = "0.4.0";
 
 #[test]
 fn search_and_its_shrunk_run_are_reported() {
@@ -98,7 +97,7 @@ fn recommendation_keeps_released_fields_and_is_read() {
     programs::require("python3");
     let folder = Folder::with(RELEASE, &["traffic"]);
     for name in ["kubectl", "pods.txt", "edges.csv", "delays.csv"] {
-        let input = fixtures().join("279beea7/traffic").join(name);
+        let input = fixtures::folder("0.3.0").join("traffic").join(name);
         symlink(input, folder.join(name)).unwrap();
     }
     let released = "traffic/saved/recommendation.json";

@@ -1,5 +1,5 @@
-//! Tests with files that release 0.5.0 (commit 043886de) wrote or read. `fixtures/043886de` holds
-//! them unchanged, without images, HTML pages and LaTeX tables.
+//! Tests with files that release 0.5.0 (commit 043886de) wrote or read. `fixtures/0.5.0.tar.gz`
+//! holds them unchanged, without images, HTML pages and LaTeX tables.
 //!
 //! `pytest_api.py` compares the pytest plugin with the copy there, and `released/hosts.rs` upgrades
 //! hosts that hold a change of that release.
@@ -8,15 +8,14 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use longhaul_harness::{programs, skip_without_namespaces};
+use longhaul_harness::{fixtures, programs, skip_without_namespaces};
 use serde_json::Value;
 
-use crate::files::fixtures;
 use crate::recorded::missing;
 use crate::release_folder::{Folder, read};
 use crate::v0_2::text;
 
-const RELEASE: &str = "043886de";
+const RELEASE: &str = "0.5.0";
 
 /// The matrix of the lab in which the release wrote `files` and `ci`.
 const MATRIX: &str = "\
@@ -164,7 +163,7 @@ fn kustomize_patch_keeps_its_files_and_content() {
     programs::require("python3");
     let folder = Folder::with(RELEASE, &[]);
     for name in ["kubectl", "pods.txt", "edges.csv", "delays.csv"] {
-        let input = fixtures().join("279beea7/traffic").join(name);
+        let input = fixtures::folder("0.3.0").join("traffic").join(name);
         symlink(input, folder.join(name)).unwrap();
     }
     let line = "place --kube --namespace shop --traffic edges.csv --matrix delays.csv \

@@ -1,22 +1,21 @@
-//! Tests with files that release 0.6.0 (commit b461295b) wrote or read. `fixtures/b461295b` holds
-//! them unchanged, without images, HTML pages and LaTeX tables.
+//! Tests with files that release 0.6.0 (commit b461295b) wrote or read. `fixtures/0.6.0.tar.gz`
+//! holds them unchanged, without images, HTML pages and LaTeX tables.
 //!
 //! `pytest_api.py` compares the pytest plugin with the copy there, and
 //! `tests/hosts/released_files.rs` uses the files that need hosts.
 
 use longhaul_agent::hold_request::HoldRequest;
 use longhaul_agent::protocol::{Request, RequestMessage, Response, ResponseMessage};
-use longhaul_harness::skip_without_namespaces;
+use longhaul_harness::{fixtures, skip_without_namespaces};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::files::fixtures;
 use crate::recorded::missing;
 use crate::release_folder::{Folder, read};
 use crate::v0_2::text;
 
-const RELEASE: &str = "b461295b";
+const RELEASE: &str = "0.6.0";
 
 /// Asserts that `run` has the verdicts of the stored run, with all their fields.
 pub(crate) fn assert_verdicts(folder: &Folder, run: &str) {
@@ -112,8 +111,8 @@ pub(crate) enum AnyRequest {
 fn assert_messages_are_read<T: Serialize + DeserializeOwned>(direction: &str) -> usize {
     let mut count = 0;
     for step in ["1-apply", "2-set", "3-partition", "4-status"] {
-        let file = format!("{RELEASE}/agent/{step}.{direction}.jsonl");
-        for line in text(fixtures().join(&file)).lines() {
+        let file = format!("agent/{step}.{direction}.jsonl");
+        for line in fixtures::text(RELEASE, &file).lines() {
             let message: T = longhaul_core::json::from_str(line)
                 .unwrap_or_else(|error| panic!("{file}: {error}: {line}"));
             let lost = missing(&line.parse().unwrap(), &json!(message));

@@ -1,5 +1,5 @@
-//! Tests with files that release 0.7.0 (commit 40962d57) wrote or read. `fixtures/40962d57` holds
-//! them unchanged, without images, HTML pages and LaTeX tables.
+//! Tests with files that release 0.7.0 (commit 40962d57) wrote or read. `fixtures/0.7.0.tar.gz`
+//! holds them unchanged, without images, HTML pages and LaTeX tables.
 //!
 //! `pytest_api.py` compares the pytest plugin with the copy there, and
 //! `tests/hosts/released_files.rs` uses the files that need hosts.
@@ -8,18 +8,17 @@ use std::fs;
 
 use longhaul_agent::earlier_form;
 use longhaul_agent::protocol::{RequestMessage, Response, ResponseMessage};
-use longhaul_harness::skip_without_namespaces;
+use longhaul_harness::{fixtures, skip_without_namespaces};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use crate::files::fixtures;
 use crate::recorded::missing;
 use crate::release_folder::{Folder, read};
 use crate::v0_2::text;
 use crate::v0_6::{AnyRequest, assert_verdicts};
 
-const RELEASE: &str = "40962d57";
+const RELEASE: &str = "0.7.0";
 
 #[test]
 fn run_is_reported() {
@@ -110,8 +109,8 @@ fn rejection_keeps_released_fields() {
 fn assert_messages_are_read<T: Serialize + DeserializeOwned>(direction: &str) -> usize {
     let mut count = 0;
     for step in ["1-apply", "2-set", "3-reject", "4-status"] {
-        let file = format!("{RELEASE}/agent/{step}.{direction}.jsonl");
-        for line in text(fixtures().join(&file)).lines() {
+        let file = format!("agent/{step}.{direction}.jsonl");
+        for line in fixtures::text(RELEASE, &file).lines() {
             let message: T = longhaul_core::json::from_str(line)
                 .unwrap_or_else(|error| panic!("{file}: {error}: {line}"));
             let mut written = json!(message);

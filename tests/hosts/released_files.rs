@@ -2,20 +2,15 @@
 
 use std::fs;
 
-use longhaul_harness::programs;
+use longhaul_harness::{fixtures, programs};
 use serde_json::Value;
 
 use crate::fixture::in_own_namespaces;
 use crate::recorded::missing;
 use crate::site::{Layout, Site};
 
-const FILES: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/tests/compat/fixtures/b461295b/files"
-);
-
 fn stored(name: &str) -> String {
-    fs::read_to_string(format!("{FILES}/{name}")).unwrap()
+    fixtures::text("0.6.0", &format!("files/{name}"))
 }
 
 fn site_with(files: &[&str]) -> Site {

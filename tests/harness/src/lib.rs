@@ -9,6 +9,7 @@
 pub mod accuracy;
 pub mod contract;
 pub mod executable;
+pub mod fixtures;
 mod holder;
 pub mod manual;
 pub mod messages;

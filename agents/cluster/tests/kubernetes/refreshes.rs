@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use longhaul_harness::contract::{fastest_ms, uniform_matrix};
 use serde_json::Value;
 
-use crate::cluster::{Cluster, file, list, root, start};
+use crate::cluster::{Cluster, file, list, start};
 use crate::contract::toolbox;
 
 /// Asserts that the round trip between two nodes is `expected_ms`, or a little more.
@@ -114,7 +114,7 @@ fn pods_are_served_while_a_node_is_dead(cluster: &Cluster) {
 
 /// Release 0.7.0 has stored a timeline that repeats for ever, with a rule on top.
 fn stored_timeline_plays_and_is_left_alone(cluster: &Cluster) {
-    let stored = root().join("tests/compat/fixtures/40962d57/cluster/nodedelays.json");
+    let stored = longhaul_harness::fixtures::folder("0.7.0").join("cluster/nodedelays.json");
     let mut objects: Value = fs::read_to_string(stored).unwrap().parse().unwrap();
     for object in objects["items"].as_array_mut().unwrap() {
         object["metadata"] = serde_json::json!({"name": object["metadata"]["name"]});

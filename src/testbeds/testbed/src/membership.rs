@@ -312,8 +312,7 @@ mod tests {
 
     #[test]
     fn reads_the_members_that_release_0_6_stored() {
-        let replies =
-            include_str!("../../../../tests/compat/fixtures/b461295b/agent/4-status.replies.jsonl");
+        let replies = longhaul_harness::fixtures::text("0.6.0", "agent/4-status.replies.jsonl");
         let last = replies.lines().last().unwrap();
         let reply: ResponseMessage<Response> = longhaul_core::json::from_str(last).unwrap();
         let Response::Status(status) = reply.response else {

@@ -2,17 +2,20 @@
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
+use std::path::PathBuf;
+use std::sync::LazyLock;
 
 use longhaul_consensus::raft::LogEntry;
+use longhaul_harness::fixtures;
 
 use super::*;
 
-/// A state file written by a version 1 manager.
-const VERSION_1_STATE: &str =
-    include_str!("../../../../../tests/compat/fixtures/e2ccf95/manager/0.state");
-const VIEW: &str = include_str!("../../../../../tests/compat/fixtures/e2ccf95/manager/0.view");
-const APPLICATION: &str =
-    include_str!("../../../../../tests/compat/fixtures/e2ccf95/manager/app.yaml");
+/// Returns a file of a version 1 manager.
+fn stored(name: &str) -> String {
+    // Unpack only once: a child process would briefly inherit the locks of other tests.
+    static FOLDER: LazyLock<PathBuf> = LazyLock::new(|| fixtures::folder("0.1.0+e2ccf95"));
+    fs::read_to_string(FOLDER.join("manager").join(name)).unwrap()
+}
 
 fn domains(application: &str) -> DomainModel {
     let names = ["us-east4", "europe-west3", "asia-southeast1"].map(str::to_owned);
@@ -20,7 +23,7 @@ fn domains(application: &str) -> DomainModel {
 }
 
 fn open(path: &Path, sync: bool) -> anyhow::Result<OpenedStateFile> {
-    open_with(path, sync, APPLICATION, None)
+    open_with(path, sync, &stored("app.yaml"), None)
 }
 
 fn open_with(
@@ -162,14 +165,14 @@ fn corruption_error_has_line_and_advice() {
             "3: checksum mismatch: the line was modified",
         ),
         (
-            without_line(VERSION_1_STATE, 1),
+            without_line(&stored("0.state"), 1),
             "3: gap in the log: expected entry 1, found entry 2",
         ),
         (
-            without_line(VERSION_1_STATE, 4),
+            without_line(&stored("0.state"), 4),
             "6: gap in the log: expected entry 3, found entry 4",
         ),
-        (corrupt(VERSION_1_STATE), "3: invalid record"),
+        (corrupt(&stored("0.state")), "3: invalid record"),
         ("{}\nnothing\n".to_owned(), "1: invalid record"),
         ("\0\0\0\n".to_owned(), "1: invalid record"),
     ] {
@@ -196,7 +199,7 @@ fn corruption_error_has_line_and_advice() {
 fn version_1_state_is_upgraded() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("state");
-    fs::write(&path, VERSION_1_STATE).unwrap();
+    fs::write(&path, stored("0.state")).unwrap();
     let opened = open(&path, false).unwrap();
     let migration = NamedMigration {
         service: "ms10".into(),
@@ -210,12 +213,12 @@ fn version_1_state_is_upgraded() {
     drop(opened.state_file);
     // After the upgrade, the application may change.
     let first = "services:\n  - {name: ms0, domain: us-east4}\n";
-    let more = APPLICATION.replace("services:\n", first);
+    let more = stored("app.yaml").replace("services:\n", first);
     let again = open_with(&path, false, &more, None).unwrap();
     assert_eq!((again.records, again.renamed), (kept, Vec::new()));
     // Before the upgrade, a changed application would attribute the migration to another service.
     drop(again.state_file);
-    fs::write(&path, VERSION_1_STATE).unwrap();
+    fs::write(&path, stored("0.state")).unwrap();
     let message = error_message(open_with(&path, false, &more, None));
     for part in [
         "entry 3 moves service 10 out of europe-west3, but the application's service 10 is `ms9` in asia-southeast1",
@@ -223,18 +226,18 @@ fn version_1_state_is_upgraded() {
     ] {
         assert!(message.contains(part), "{message}");
     }
-    assert_eq!(fs::read_to_string(&path).unwrap(), VERSION_1_STATE);
+    assert_eq!(fs::read_to_string(&path).unwrap(), stored("0.state"));
     // Another service of the same domain takes the index of `ms10`. Only the view reveals that.
     let view = folder.path().join("view");
     let new = "  - {name: new, domain: europe-west3}\n  - {name: ms10";
-    let wrong = APPLICATION.replace("  - {name: ms10", new);
-    fs::write(&view, VIEW).unwrap();
+    let wrong = stored("app.yaml").replace("  - {name: ms10", new);
+    fs::write(&view, stored("0.view")).unwrap();
     let message = error_message(open_with(&path, false, &wrong, Some(&view)));
     assert!(
         message.contains("the manager's view file lists different services"),
         "{message}"
     );
-    open_with(&path, false, APPLICATION, Some(&view)).unwrap();
+    open_with(&path, false, &stored("app.yaml"), Some(&view)).unwrap();
 }
 
 /// Another process, such as a second manager, removes unlocked temporary files from the folder.

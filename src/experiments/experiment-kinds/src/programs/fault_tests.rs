@@ -168,8 +168,7 @@ fn drawn_faults_read_back_from_a_timeline() {
 
 #[test]
 fn runs_of_release_0_4_keep_their_faults() {
-    let run = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../../../tests/compat/fixtures/a64db269/search");
+    let run = longhaul_harness::fixtures::folder("0.4.0").join("search");
     let default = longhaul_experiment::run::RunDirectory::draw_default(&run);
     let plan = Plan::load_drawing(
         default,

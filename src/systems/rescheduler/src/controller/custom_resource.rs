@@ -349,9 +349,8 @@ mod tests {
 
     #[test]
     fn reads_object_of_release_0_3() {
-        let objects =
-            include_bytes!("../../../../../tests/compat/fixtures/279beea7/kubernetes/objects.yaml");
-        let objects: serde_json::Value = longhaul_core::yaml::parse(objects).unwrap();
+        let objects = longhaul_harness::fixtures::text("0.3.0", "kubernetes/objects.yaml");
+        let objects: serde_json::Value = longhaul_core::yaml::parse(objects.as_bytes()).unwrap();
         let object = &objects["items"][1];
         let spec = longhaul_core::json::from_ref::<Spec>(&object["spec"]).unwrap();
         assert_eq!(spec.budget.per_hour, Some(6));

@@ -403,8 +403,7 @@ mod tests {
 
     #[test]
     fn results_keep_the_fields_of_release_0_3() {
-        let released = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("../../../tests/compat/fixtures/279beea7/ci");
+        let released = longhaul_harness::fixtures::folder("0.3.0").join("ci");
         for job in ["passed", "gap"] {
             let [summary, junit] = [SUMMARY, JUNIT]
                 .map(|file| fs::read_to_string(released.join(job).join(file)).unwrap());

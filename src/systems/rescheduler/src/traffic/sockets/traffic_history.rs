@@ -452,10 +452,8 @@ mod tests {
 
     #[test]
     fn reads_report_of_release_0_3() {
-        let text = include_str!(
-            "../../../../../../tests/compat/fixtures/279beea7/traffic/agent-flows.json"
-        );
-        let report: TrafficReport = longhaul_core::json::from_str(text).unwrap();
+        let text = longhaul_harness::fixtures::text("0.3.0", "traffic/agent-flows.json");
+        let report: TrafficReport = longhaul_core::json::from_str(&text).unwrap();
         assert_eq!(report.format, longhaul_core::formats::SOCKETS);
         assert_eq!(report.window(), Duration::from_millis(6_032));
         assert_eq!(report.flows[0].amounts.calls, 1_000);
