@@ -2,6 +2,8 @@
 
 mod builds;
 mod layers;
+mod layout;
+mod paths;
 mod released;
 mod rules;
 mod source;
@@ -206,6 +208,7 @@ fn facade_exports_items_by_name() {
         "longhaul_sim as sim",
         "longhaul_sim::{self as sim, Fifo}",
         "longhaul_core::units",
+        "longhaul_external_policies::balancing_protocol",
         "longhaul_netns::{Lab, addressing}",
     ] {
         let expected = ["src/lib.rs:1: export each item by name"];

@@ -1,7 +1,9 @@
 //! Rules that keep the released Rust API apart from the engine.
 
 use std::path::Path;
+use std::sync::LazyLock;
 
+use crate::layout::{self, Crate};
 use crate::rules::{Finding, finding};
 use crate::source::Source;
 
@@ -58,13 +60,15 @@ pub(crate) fn named_exports(source: &Source) -> Vec<Finding> {
 
 /// Returns `true` if the path leads to a `pub mod` of another crate of the workspace.
 fn is_public_module(path: &[String]) -> bool {
+    static CRATES: LazyLock<Vec<Crate>> = LazyLock::new(layout::crates);
+
     let [package, parents @ .., name] = path else {
         return false;
     };
-    let Some(package) = package.strip_prefix("longhaul_") else {
+    let Some(package) = layout::find(&CRATES, package) else {
         return false;
     };
-    let mut parent = Path::new(crate::ROOT).join(format!("src/{package}/src"));
+    let mut parent = Path::new(crate::ROOT).join(package.folder()).join("src");
     parent.extend(parents);
     let declarations = [format!("pub mod {name};"), format!("pub mod {name} {{")];
     [
