@@ -212,7 +212,7 @@ impl longhaul_testbed::Testbed for Adapter<'_> {
     }
 }
 
-// Rustdoc's JSON omits these methods, so `tests/compat/program` checks their signatures.
+// Rustdoc's JSON omits these methods, so `tests/compat/program.rs` checks their signatures.
 impl dyn Testbed + '_ {
     forward! { to [.adapter().engine()]
         pub fn abilities(&mut self) -> Result<KernelCapabilities, OperationError>;

@@ -78,7 +78,7 @@ fn shipped_plans_are_valid() {
     assert!(count >= 4, "{count}");
 }
 
-/// Loads the first YAML block of a documentation page as if it were a plan in `experiments/shown/`.
+/// Loads the first YAML block of a documentation page as if it were a plan in `experiments/NAME/`.
 fn shown_plan(page: &Path) -> Plan {
     let text = std::fs::read_to_string(page).unwrap();
     let (_, rest) = text.split_once("```yaml\n").unwrap();

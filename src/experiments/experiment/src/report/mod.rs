@@ -443,7 +443,7 @@ fn trial_tables(
 }
 
 /// Reads the intended delays of the plan as written, and any measured delays from
-/// `matrices/measured-p0-tT.csv`.
+/// `measured-p0-tT.csv` in the run's folder `matrices`.
 fn delays(
     directory: &RunDirectory,
     results: &RunResults,

@@ -1,7 +1,7 @@
 //! The run directory on disk. A trial exists once its `trial.json` does, which is written last.
 //!
 //! ```text
-//! plan.yaml       as given           matrices/pP-tT.csv   delays of point P, topology T
+//! plan.yaml       as given           matrices/            pP-tT.csv: delays of point P, topology T
 //! plan.json       as resolved        trials/pP-tT-rR-sS/  trial.json and a CSV per table
 //! run.json        where and when     metrics.csv          every metric of every trial, long form
 //!                                    trials/…/clock.json  wall-clock metrics

@@ -63,7 +63,7 @@ pub(super) struct ImpairmentDocument {
     #[serde(default)]
     pub(super) paths: Vec<Rule>,
     /// Programs that a lab starts.
-    // The crate `kinds` parses them, and provides their schema.
+    // The crate `experiment-kinds` parses them, and provides their schema.
     #[cfg_attr(feature = "schema", schemars(with = "Option<()>"))]
     pub(super) programs: Option<IgnoredAny>,
 }
