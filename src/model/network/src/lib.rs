@@ -2,7 +2,7 @@
 //!
 //! An [`intended::IntendedNetwork`] has the impairment of each path, from a matrix or an impairment
 //! file. A [`timeline::Timeline`] describes changes over time, from a [`timeline::Schedule`] or a
-//! [`timeline::Trace`].
+//! [`timeline::Trace`]. [`intended`] also has the rules of `set` and `partition`.
 //!
 //! ```
 //! use std::path::Path;

@@ -1,7 +1,8 @@
 //! Shared parts of the command line: `--json`, `--backend`, messages and progress lines.
 //!
 //! A command includes [`json_option::JsonOutputArgs`] or [`backend_option::BackendArgs`] in its
-//! arguments, shows its steps with [`progress::Progress`], and prints through [`output`].
+//! arguments, shows its steps with [`progress::Progress`], and prints through [`output`]. No other
+//! code selects, merges or prints messages.
 //!
 //! ```
 //! use clap::Parser;

@@ -1,4 +1,6 @@
 //! The measurements of a verification: delays, full-size packets and link rates.
+//!
+//! This crate uses only the interface of testbeds, and knows no adapter.
 
 mod delay_measurement;
 #[cfg(test)]
