@@ -2,8 +2,9 @@
 //!
 //! The keys of impairment files and plans, the options of `longhaul set` and the columns of traces
 //! are generated from this list. Kubernetes objects store the resulting impairments as a whole, so
-//! they need no per-field code. To add a field, add a line here and implement it in
-//! `impairment_builder.rs`.
+//! they need no per-field code. A new field needs a line here and its meaning in
+//! `impairment_builder.rs`. If it affects packets in a new way, it also passes through the agents,
+//! both backends and the judgement; `CONTRIBUTING.md` lists those steps.
 
 use std::fmt::Display;
 use std::str::FromStr;
