@@ -52,6 +52,8 @@ pub mod sanitize;
 pub mod schema;
 pub mod shell_quoting;
 pub mod storage;
+#[doc(hidden)]
+pub mod sync;
 pub mod terminal;
 pub mod text_decoding;
 pub mod topology;

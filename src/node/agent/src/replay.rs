@@ -10,12 +10,13 @@
 //! An agent that replaces a failed one resumes the replay at the current time.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime};
 
 use super::protocol::{ReplayPhase, ReplayProgress, ReplayRequest, ReplayResumption, ReplayState};
 use super::request_failure::RequestFailure;
+use longhaul_core::sync::lock;
 use longhaul_core::units::Span;
 use longhaul_network::intended::{NodeRules, RuleError};
 use longhaul_shaping::Row;
@@ -102,11 +103,6 @@ struct ReplayLog {
     last: Option<SwitchRecord>,
     failed: usize,
     gaps: Vec<ReplayGap>,
-}
-
-pub(super) fn lock<T: ?Sized>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Ignore poisoning, as the guarded values stay valid.
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl ReplayRequest {

@@ -13,12 +13,13 @@ use super::protocol::{
     ReplayResumption, ReplayState, Request, RequestMessage, Response, ResponseMessage, RowDiff,
     is_alive,
 };
-use super::replay::{lock, now_ns};
+use super::replay::now_ns;
 use super::request_failure::RequestFailure;
 use crate::host_protocol::HostSettings;
 use longhaul_core::log::{OrLog, capture};
 use longhaul_core::remedy;
 use longhaul_core::sanitize::excerpt;
+use longhaul_core::sync::lock;
 use longhaul_core::units::Span;
 use longhaul_measure::{PacketSink, ProbeReport, ProbeRequest, send_large};
 use longhaul_shaping::{BackendChoice, KernelCapabilities, Row};

@@ -7,12 +7,13 @@ use std::sync::{Arc, Mutex, mpsc};
 use nix::sys::eventfd::{EfdFlags, EventFd};
 
 use crate::capture::CaptureSockets;
-use crate::counters::{LineCounters, SenderStatus, lock};
+use crate::counters::{LineCounters, SenderStatus};
 use crate::error::LineError;
 use crate::frame_emitter::FrameEmitter;
 use crate::interface_sender::{InterfaceSender, SenderId};
 use crate::path_table::PathTable;
 use crate::shared_links::LinkUsage;
+use longhaul_core::sync::lock;
 use longhaul_core::units::Span;
 use longhaul_shaping::{Hop, Impairment, PacketSelector};
 

@@ -1,7 +1,7 @@
 //! The counters that the line's thread keeps for each sender.
 
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, OnceLock};
 
 use serde::{Deserialize, Serialize};
 
@@ -10,6 +10,7 @@ use super::cpu_priority::CpuPriority;
 use super::lateness::Lateness;
 use super::monotonic_time::MonotonicTime;
 use super::timestamp_conversion;
+use longhaul_core::sync::lock;
 use longhaul_core::units::Span;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -191,9 +192,4 @@ impl SenderStatus {
 
 fn read(counter: &AtomicU64) -> u64 {
     counter.load(Ordering::Relaxed)
-}
-
-/// Locks a mutex, ignoring poisoning, as the guarded values stay valid.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

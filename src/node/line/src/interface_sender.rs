@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use crate::capture::{CaptureSockets, ReceiveBuffers};
-use crate::counters::{SenderStatus, add, lock};
+use crate::counters::{SenderStatus, add};
 use crate::error::LineError;
 use crate::frame_emitter::FrameEmitter;
 use crate::lateness::LatenessMeter;
@@ -18,6 +18,7 @@ use crate::sender_limit::SenderLimit;
 use crate::sender_output::Backlog;
 use crate::shared_links::{DropReason, PacketInTransit, SharedLinks};
 use crate::timestamp_conversion::{self, TimestampConverter};
+use longhaul_core::sync::lock;
 use longhaul_core::units::Span;
 
 /// Maximum number of packets received from a single socket before due packets are sent.

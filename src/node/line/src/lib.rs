@@ -83,13 +83,13 @@ use std::thread::JoinHandle;
 use serde::{Deserialize, Serialize};
 
 use longhaul_core::log::OrLog;
+use longhaul_core::sync::lock;
 use longhaul_shaping::{AccessLink, Hop, Impairment, PacketSelector};
 
 use self::capture::{CaptureSockets, MAX_SOCKETS};
 use self::central::Client;
 use self::command_queue::SenderHandle;
 pub use self::counters::LineCounters;
-use self::counters::lock;
 pub use self::cpu_priority::raise_priority;
 #[doc(hidden)]
 pub use self::cpu_priority::{CpuPriority, PriorityGuard};

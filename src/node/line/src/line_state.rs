@@ -14,7 +14,6 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use nix::sys::epoll::{Epoll, EpollCreateFlags};
 
 use crate::command_queue::CommandQueue;
-use crate::counters::lock;
 use crate::error::LineError;
 use crate::interface_sender::DueBatch;
 use crate::monotonic_time::MonotonicTime;
@@ -22,6 +21,7 @@ use crate::packet_buffer::Packet;
 use crate::random_seed;
 use crate::sender_group::{GroupIndex, SenderGroup};
 use crate::shared_links::SharedLinks;
+use longhaul_core::sync::lock;
 
 /// A group, with the parts that are used without its lock.
 #[derive(Debug)]

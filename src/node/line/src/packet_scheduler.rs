@@ -24,7 +24,6 @@ pub(crate) use self::held_packet::HeldPacket;
 use self::path_state::{PathState, PathStateIndex, QueuedPacket};
 use self::reorder_prevention::OrderingBounds;
 use super::bottleneck::{Bottleneck, DropCounts};
-use super::counters::lock;
 use super::fragment_cache::FragmentCache;
 use super::frame_parser::{Flow, LinkFraming, LinkLayer};
 use super::impairment_sampler::{ImpairmentSampler, PacketCopy, PacketTiming, RandomState};
@@ -32,6 +31,7 @@ use super::monotonic_time::MonotonicTime;
 use super::neighbours::{Neighbour, Neighbours};
 use super::path_table::{PathIndex, PathTable};
 use super::shared_links::{PacketRoute, SharedLinks};
+use longhaul_core::sync::lock;
 use longhaul_core::units::{Delay, Span};
 use longhaul_shaping::{AccessLink, Corruption, PacketSelector};
 

@@ -8,7 +8,6 @@ use nix::errno::Errno;
 use nix::sys::epoll::{Epoll, EpollEvent, EpollFlags, EpollTimeout};
 
 use crate::capture::{MAX_SOCKETS, ReceiveBuffers};
-use crate::counters::lock;
 use crate::error::LineError;
 use crate::interface_sender::{DueBatch, InterfaceSender, SenderId, SharedSenderResources};
 use crate::monotonic_time::MonotonicTime;
@@ -17,6 +16,7 @@ use crate::path_table::PathTable;
 use crate::sender_output::Backlog;
 use crate::shared_links::{PacketInTransit, SharedLinks};
 use crate::timestamp_conversion::{self, TimestampConverter};
+use longhaul_core::sync::lock;
 use longhaul_core::units::{Delay, Span};
 
 /// Minimum number of packets per poll at which periodic polling is cheaper than waking up for each

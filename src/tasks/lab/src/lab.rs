@@ -1,13 +1,14 @@
 //! A running lab.
 
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::{fmt, io, process};
 
 use crate::broker::{self, Broker};
 use crate::network::{self, NetworkState};
 use crate::verification::{self, VerificationSettings};
 use crate::{Builder, Error, Impairment, Node, Verification, reexec};
+use longhaul_core::sync::lock;
 use longhaul_core::topology::{self, NodeIndex};
 use longhaul_netns::{Lab as Connection, LabOptions};
 use longhaul_network::intended::{IntendedNetwork, Partition, RuleChange};
@@ -260,10 +261,4 @@ impl fmt::Debug for Lab {
             .field("nodes", &self.nodes().collect::<Vec<_>>())
             .finish_non_exhaustive()
     }
-}
-
-/// Locks `mutex`, ignoring poisoning. That is safe because the guarded state is only replaced as a
-/// whole.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

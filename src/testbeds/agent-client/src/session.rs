@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 
 use super::clock::MonotonicClock;
 use super::ssh_diagnosis;
-use super::ssh_login::{Login, io_thread, lock};
+use super::ssh_login::{Login, io_thread};
 use longhaul_agent::protocol::ALIVE;
+use longhaul_core::sync::lock;
 use longhaul_core::topology::NodeIndex;
 use longhaul_testbed::layout::SshConnection;
 use longhaul_testbed::node_loss::NodeLoss;

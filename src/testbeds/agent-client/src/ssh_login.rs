@@ -9,7 +9,7 @@ use std::io::{self, Read, Write};
 use std::os::fd::AsFd;
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -22,6 +22,7 @@ use super::stderr_tail::{STDERR_TIMEOUT, StderrTail};
 use longhaul_core::child::{Child, Start};
 use longhaul_core::log::OrLog;
 use longhaul_core::sanitize::OneLine;
+use longhaul_core::sync::lock;
 use longhaul_testbed::layout::SshConnection;
 
 const MAX_CONCURRENT_LOGINS: usize = 8;
@@ -407,10 +408,6 @@ fn wait_for_output<'a>(logins: impl Iterator<Item = &'a PendingLogin>) {
         .collect();
     // An interruption only shortens the wait.
     let _ = poll(&mut fds, POLL_INTERVAL_MS);
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Starts a detached thread that serves a pipe.

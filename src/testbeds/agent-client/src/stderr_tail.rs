@@ -6,8 +6,8 @@ use std::process::ChildStderr;
 use std::sync::{Condvar, Mutex};
 use std::time::Duration;
 
-use super::ssh_login::lock;
 use longhaul_core::log::OrLog;
+use longhaul_core::sync::lock;
 
 /// Timeout for the end of standard error, which a proxy or a master connection may keep open.
 pub(super) const STDERR_TIMEOUT: Duration = Duration::from_secs(1);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
@@ -23,6 +23,7 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 use longhaul_core::remedy;
+use longhaul_core::sync::lock;
 use longhaul_formats::{ReadOptions, parse};
 use longhaul_matrix::DelayMatrix;
 use longhaul_policies::placement::plugins::{PLUGINS, find};
@@ -83,10 +84,6 @@ struct ExtenderState {
 }
 
 type SharedState = Arc<Mutex<ExtenderState>>;
-
-fn lock(state: &SharedState) -> std::sync::MutexGuard<'_, ExtenderState> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 pub(super) async fn run(
     client: Client,

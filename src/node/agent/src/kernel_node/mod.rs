@@ -26,10 +26,11 @@ use crate::protocol::{
     ApplyOutcome, InterfaceInfo, NodeStatus, ReplayPhase, ReplayRequest, ReplayResumption,
     ReplayState, Request, Response, RowDiff,
 };
-use crate::replay::{Replay, lock};
+use crate::replay::Replay;
 use crate::request_failure::RequestFailure;
 use crate::session::NodeControl;
 use longhaul_core::log::OrLog;
+use longhaul_core::sync::lock;
 use longhaul_network::intended::{Expiry, NodeRules};
 use longhaul_shaping::{BackendChoice, KernelCapabilities, Row};
 use longhaul_tc as tc;

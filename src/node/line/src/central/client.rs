@@ -12,11 +12,11 @@ use nix::sys::socket::{ControlMessage, MsgFlags, sendmsg};
 
 use super::{Request, Response, to_row};
 use crate::capture::CaptureSockets;
-use crate::counters::lock;
 use crate::frame_emitter::FrameEmitter;
 use crate::sender_output::EgressUse;
 use crate::{LineConfig, LineCounters, LineError, LinkUsage, Neighbour, sender_limit};
 use longhaul_core::log::OrLog;
+use longhaul_core::sync::lock;
 use longhaul_core::units::Span;
 use longhaul_shaping::{Hop, Impairment, PacketSelector};
 

@@ -10,13 +10,13 @@ use std::thread;
 use std::time::Duration;
 
 use longhaul_core::log::OrLog;
+use longhaul_core::sync::lock;
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg};
 
 use super::threads::LineThreads;
 use super::{Request, Response, from_row};
 use crate::capture::{CaptureSockets, MAX_SOCKETS};
 use crate::command_queue::{DelayLineCommand, SenderHandle};
-use crate::counters::lock;
 use crate::frame_emitter::FrameEmitter;
 use crate::interface_sender::InterfaceSender;
 use crate::sender_limit::SenderLimit;

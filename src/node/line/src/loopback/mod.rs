@@ -23,12 +23,12 @@ pub use self::activity::{BridgeActivity, CarriedClass, ServerAddress};
 pub use self::flows::Endpoints;
 use self::flows::{FlowTable, Leg};
 use crate::capture::{CaptureSockets, ReceiveBuffers};
-use crate::counters::lock;
 use crate::frame_parser::LinkLayer;
 use crate::lateness::{Lateness, LatenessMeter};
 use crate::packet_buffer::{BufferPool, OFFLOAD_HEADER, Packet};
 use crate::timestamp_conversion::TimestampConverter;
 use crate::{LineError, PriorityGuard, packet_socket as socket, timestamp_conversion};
+use longhaul_core::sync::lock;
 
 /// Maximum number of sockets for each source of frames, if their buffers are small.
 const MAX_SOCKETS: usize = 8;

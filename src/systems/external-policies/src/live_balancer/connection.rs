@@ -7,7 +7,7 @@ use std::io::{Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -19,6 +19,7 @@ use crate::policy_process::{
 };
 use crate::{PolicyConnection, ProgramError, ReplyError};
 use longhaul_core::sanitize::short;
+use longhaul_core::sync::lock;
 
 /// Callback that receives a reply and its response time.
 pub(super) type ReplyCallback = Box<dyn FnOnce(String, Duration) + Send>;
@@ -97,10 +98,6 @@ pub fn finish() {
         // A thread that panicked has already dropped its program.
         let _ = thread.join();
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl ProgramConnection {

@@ -14,8 +14,9 @@ use std::{fmt, fs};
 
 use longhaul_agent::lab_link;
 use longhaul_core::log::OrLog;
+use longhaul_core::sync::lock;
 use longhaul_netns::socket_relay::{
-    ErrorSink, RelayError, RelayLoop, SenderPorts, TargetChoice, TcpRoute, Transfers, listen, lock,
+    ErrorSink, RelayError, RelayLoop, SenderPorts, TargetChoice, TcpRoute, Transfers, listen,
 };
 use longhaul_shaping::TransportProtocol;
 use longhaul_tc::line::loopback::{BridgeActivity, Endpoints};

@@ -12,10 +12,10 @@ use std::time::Instant;
 
 use self::login_thread::LoginThread;
 use crate::inventory::HostAccess;
-use crate::ssh_login::lock;
 use crate::{HostConnection, HostTestbed};
 use longhaul_agent::hold_request::DelayHolder;
 use longhaul_agent::protocol::Request;
+use longhaul_core::sync::lock;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_testbed::node_link::{Attempt, Backoff, NodeLink};
 use longhaul_testbed::node_loss::LossKind;

@@ -10,7 +10,7 @@ mod transfers;
 mod udp;
 
 use std::os::fd::OwnedFd;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::{future, io, thread};
 
 use nix::sched::{CloneFlags, setns};
@@ -112,8 +112,4 @@ async fn run_in_node<T: Send + 'static>(
         body()
     });
     task.await?
-}
-
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -24,9 +24,10 @@ use tokio::sync::oneshot;
 
 use super::syn_packet::SynPacket;
 use super::tcp::{ACCEPT_BACKOFF, copy_both_ways, reset_on_close};
-use super::{RelayError, RelayLoop, Transfers, listen, lock};
+use super::{RelayError, RelayLoop, Transfers, listen};
 use crate::gateway::ADDRESS;
 use longhaul_core::log::OrLog;
+use longhaul_core::sync::lock;
 use longhaul_shaping::TransportProtocol;
 use longhaul_tc::nftables::{Hook, PacketLog, Rule, Table, TableEdit, TableFamily, TableLifetime};
 

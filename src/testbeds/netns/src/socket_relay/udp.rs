@@ -11,7 +11,8 @@ use tokio::net::UdpSocket;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinHandle;
 
-use super::{ErrorSink, RelayError, RelayLoop, lock};
+use super::{ErrorSink, RelayError, RelayLoop};
+use longhaul_core::sync::lock;
 
 /// Each client takes one of the machine's ephemeral ports, of which there are about 28,000.
 const MAX_CLIENTS: usize = 1 << 13;
