@@ -7,6 +7,7 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -105,8 +106,8 @@ macro_rules! nanoseconds {
                 self.0 as f64 / NS_PER_MS
             }
 
-            pub const fn as_duration(self) -> std::time::Duration {
-                std::time::Duration::from_nanos(self.0)
+            pub const fn as_duration(self) -> Duration {
+                Duration::from_nanos(self.0)
             }
         }
 
@@ -224,6 +225,12 @@ impl Rate {
     }
 }
 
+/// Returns a duration in nanoseconds, or `u64::MAX` if it is longer than that (about 584 years).
+#[doc(hidden)]
+pub fn nanos(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
+}
+
 fn format_nanos(ns: u64) -> String {
     let (unit, scale) = match ns {
         0 => return "0ms".to_owned(),
@@ -323,6 +330,12 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use proptest::prelude::*;
+
+    #[test]
+    fn long_durations_saturate() {
+        assert_eq!(nanos(Duration::new(2, 5)), 2_000_000_005);
+        assert_eq!(nanos(Duration::MAX), u64::MAX);
+    }
 
     #[test]
     fn parses_delays_to_nanoseconds() {

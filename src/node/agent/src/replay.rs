@@ -17,7 +17,7 @@ use std::time::{Duration, SystemTime};
 use super::protocol::{ReplayPhase, ReplayProgress, ReplayRequest, ReplayResumption, ReplayState};
 use super::request_failure::RequestFailure;
 use longhaul_core::sync::lock;
-use longhaul_core::units::Span;
+use longhaul_core::units::{Span, nanos};
 use longhaul_network::intended::{NodeRules, RuleError};
 use longhaul_shaping::Row;
 use longhaul_shaping::timeline::{ReplayGap, StepSwitch, SwitchRecord};
@@ -47,11 +47,7 @@ pub fn now_ns() -> u64 {
     let now = SystemTime::now()
         .duration_since(SystemTime::UNIX_EPOCH)
         .unwrap_or_default();
-    u64::try_from(now.as_nanos()).unwrap_or(u64::MAX)
-}
-
-fn nanos(time: Duration) -> u64 {
-    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
+    nanos(now)
 }
 
 /// The replay state of a node: idle, waiting for its start, or running.

@@ -5,7 +5,7 @@
 use std::time::Instant;
 
 use longhaul_agent::replay::now_ns;
-use longhaul_testbed::nanos;
+use longhaul_core::units::nanos;
 
 /// A monotonic wall clock. All copies show the same time.
 #[derive(Debug, Clone, Copy)]

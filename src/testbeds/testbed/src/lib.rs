@@ -65,9 +65,4 @@ pub use reachable_nodes::ReachableNodes;
 pub use replay::{NodeReplayResult, ReplayAcceptance, ReplayStart};
 pub use testbed::{AgentFacts, Connectivity, NodeResponses, NodeRole, NodeState, Testbed};
 
-use std::time::Duration;
-
-#[doc(hidden)]
-pub fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
-}
+use longhaul_core::units::nanos;

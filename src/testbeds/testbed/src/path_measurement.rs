@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use super::node_operations::{NodeFailure, OperationError, failure_of};
 use super::reachability::addresses;
-use super::{ReachableNodes, Testbed, nanos};
+use super::{ReachableNodes, Testbed};
 use crate::ProbePlanner;
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_agent::request_failure::FailureCode;
 use longhaul_core::topology::NodeIndex;
-use longhaul_core::units::Span;
+use longhaul_core::units::{Span, nanos};
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{
     CollectedSamples, NodeClocks, ProbePattern, ProbePlan, ProbeReport, ProbeRequest, ProbeSample,

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::{Duration, Instant};
 
-use crate::{OperationError, Testbed, nanos};
+use crate::{OperationError, Testbed};
 use longhaul_agent::peer_version::ProtocolRange;
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::topology::NodeIndex;
-use longhaul_core::units::Span;
+use longhaul_core::units::{Span, nanos};
 use longhaul_measure::{ProbePattern, ProbeRequest};
 
 const PROBES: u32 = 10;

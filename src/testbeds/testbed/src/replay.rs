@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use super::node_operations::failure_of;
-use super::{OperationError, Testbed, TestbedError, nanos};
+use super::{OperationError, Testbed, TestbedError};
 use longhaul_agent::protocol::{
     ReplayRequest, ReplayResumption, ReplayState, ReplayStep, Request, Response,
 };
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::nanos;
 use longhaul_measure::NodeClocks;
 use longhaul_network::intended::{NameScope, Rules};
 use longhaul_network::timeline::Timeline;

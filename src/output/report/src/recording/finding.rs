@@ -1,9 +1,9 @@
 //! An incident on a single path, before it is compared with the other paths.
 
-use super::sample::{HOUR, nanos};
+use super::sample::HOUR;
 use super::{DelayChange, IncidentKind, IncidentState, LossEpisode, Period};
 use longhaul_core::outage_cause::OutageCause;
-use longhaul_core::units::Probability;
+use longhaul_core::units::{Probability, nanos};
 
 /// Time after which a change counts as normal, in nanoseconds.
 pub(super) const NEW_NORMAL: u64 = 24 * HOUR;

@@ -4,14 +4,13 @@ use std::ops::Range;
 use std::time::Duration;
 
 use longhaul_core::outage_cause::OutageCause;
+use longhaul_core::units::nanos;
 
 use super::coverage::{self, sample_ends, steady_intervals};
 use super::finding::Finding;
 use super::incidents::PathFindings;
 use super::loss::{LossLog, is_edge_of_outage, is_part_of_episode};
-use super::sample::{
-    Sample, mark_outages, mean_loss, nanos, period, to_delay, to_probability, within,
-};
+use super::sample::{Sample, mark_outages, mean_loss, period, to_delay, to_probability, within};
 use super::{
     History, IncidentKind, IncidentState, LossEpisode, PathHistory, Period, buckets, delay,
 };

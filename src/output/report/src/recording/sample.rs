@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use longhaul_core::outage_cause::OutageCause;
-use longhaul_core::units::{Delay, Probability};
+use longhaul_core::units::{Delay, Probability, nanos};
 use longhaul_network::timeline::TraceSample;
 
 use super::Period;
@@ -121,10 +121,6 @@ pub(super) fn median_delay(samples: &[Sample]) -> Option<f64> {
 #[allow(clippy::cast_possible_truncation)] // seven digits exceed the precision of a measurement
 fn narrow(value: Option<f64>) -> f32 {
     value.map_or(f32::NAN, |value| value as f32)
-}
-
-pub(super) fn nanos(time: Duration) -> u64 {
-    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
 pub(super) fn period(start: u64, end: u64) -> Period {

@@ -12,7 +12,7 @@ use super::link_rates::{NodePair, TOO_BUSY, limiters};
 use crate::judgement::{EmulationFaults, TestbedStatus};
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::topology::NodeIndex;
-use longhaul_core::units::{Rate, Span};
+use longhaul_core::units::{Rate, Span, nanos};
 use longhaul_measure::{
     LargePacketReport, LinkVerdict, ProbePattern, ProbeReport, ProbeRequest, QueueWait,
     RateTestRequest, rate_in_sum,
@@ -20,7 +20,7 @@ use longhaul_measure::{
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_shaping::{Hop, QueueLimit};
 use longhaul_testbed::reachability::{addresses, unspecified};
-use longhaul_testbed::{OperationError, Testbed, nanos};
+use longhaul_testbed::{OperationError, Testbed};
 
 /// Maximum number of probes in a full queue, which drops many of them, and the time that they span.
 const MAX_PROBES: u64 = 60;

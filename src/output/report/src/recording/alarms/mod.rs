@@ -11,11 +11,11 @@ mod recovery;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use longhaul_core::units::Delay;
+use longhaul_core::units::{Delay, nanos};
 use serde::{Deserialize, Serialize};
 
 use super::finding::Finding;
-use super::sample::{Sample, nanos};
+use super::sample::Sample;
 use super::{Analysis, History, Incident, IncidentKind, Period, Recency};
 
 /// The interval that is assumed for a recording with a single round.

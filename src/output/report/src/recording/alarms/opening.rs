@@ -9,8 +9,9 @@ use crate::recording::builder::longest_silence;
 use crate::recording::delay::ALARMING_RISE;
 use crate::recording::finding::{Finding, NEW_NORMAL};
 use crate::recording::loss::HEAVY_LOSS;
-use crate::recording::sample::{Sample, mean_loss, median_delay, nanos, period, within};
+use crate::recording::sample::{Sample, mean_loss, median_delay, period, within};
 use crate::recording::{History, Incident, IncidentKind, IncidentState, Period};
+use longhaul_core::units::nanos;
 
 /// Number of samples after its end in which the detector may first name an incident.
 const DETECTION_LAG: u32 = 5;

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use longhaul_core::units::Delay;
+use longhaul_core::units::{Delay, nanos};
 
 use super::{Alarm, CheckedPath, Symptom};
 use crate::recording::IncidentState;
 use crate::recording::delay::ALARMING_RISE;
 use crate::recording::finding::{Finding, NEW_NORMAL};
 use crate::recording::loss::HEAVY_LOSS;
-use crate::recording::sample::{Sample, mean_loss, median_delay, nanos, to_delay};
+use crate::recording::sample::{Sample, mean_loss, median_delay, to_delay};
 
 /// Number of samples that show a delay to be back, if the detector agrees.
 const CALM_SAMPLES: usize = 5;
