@@ -64,5 +64,3 @@ pub use reachability::Reachability;
 pub use reachable_nodes::ReachableNodes;
 pub use replay::{NodeReplayResult, ReplayAcceptance, ReplayStart};
 pub use testbed::{AgentFacts, Connectivity, NodeResponses, NodeRole, NodeState, Testbed};
-
-use longhaul_core::units::nanos;

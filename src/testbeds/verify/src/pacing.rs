@@ -219,7 +219,7 @@ mod tests {
             interval: Span::from_millis(8),
             ..options
         });
-        let note = pacing.crowding_note(many).unwrap().text;
+        let note = pacing.crowding_note(many).expect("a note").text;
         assert!(
             note.contains(&format!("--interval {}", options.interval)),
             "{note}"

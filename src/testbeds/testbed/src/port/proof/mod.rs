@@ -17,11 +17,12 @@ use self::probe_round::{ClockReading, CutEvidence, ProbeRound};
 use crate::node_operations::failure_of;
 use crate::phrases::first_items;
 use crate::reachability::is_this_machine;
-use crate::{ErrorKind, Testbed, TestbedError, nanos};
+use crate::{ErrorKind, Testbed, TestbedError};
 use longhaul_agent::peer_version::ProtocolRange;
 use longhaul_agent::protocol::{NodeStatus, Request, Response};
 use longhaul_agent::replay::now_ns;
 use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_core::units::nanos;
 use longhaul_measure::{IcmpProber, ProbeError, ProbeReport, ProbeRequest, Prober, StopSignal};
 use longhaul_shaping::{AccessLink, Backend, Impairment, PathImpairments, PathOverride};
 

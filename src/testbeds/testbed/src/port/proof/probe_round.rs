@@ -5,10 +5,9 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use super::{CutState, ProbeReports};
-use crate::nanos;
 use crate::reachability::unspecified;
 use longhaul_core::topology::NodeIndex;
-use longhaul_core::units::Span;
+use longhaul_core::units::{Span, nanos};
 use longhaul_measure::{ProbePattern, ProbeRequest};
 
 /// The end of the message for `ENETUNREACH`.
