@@ -112,12 +112,6 @@ impl PathOptions {
         self.up.or(self.down).is_some() || self.profile.is_some()
     }
 
-    /// Returns `true` if an option concerns paths, and not only a node.
-    pub(super) fn needs_receivers(&self) -> bool {
-        let has_fields = self.rtt.is_some() || !self.fields.0.is_empty();
-        has_fields && !self.has_links() && !self.has("queue")
-    }
-
     pub(super) fn is_empty(&self) -> bool {
         self.rtt.is_none() && self.fields.0.is_empty() && !self.has_links()
     }

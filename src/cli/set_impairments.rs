@@ -6,7 +6,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use clap::{ArgGroup, Args};
 use serde_json::{Value, json};
 
@@ -40,6 +40,7 @@ use longhaul_verify::judgement::queue_note_of;
 #[command(after_help = "\
 Examples:
   longhaul set paris tokyo --delay 60ms --loss 1%
+  longhaul set paris --delay 20ms --both              # all paths of a node
   longhaul set paris --up 5mbit --down 20mbit         # the node's bandwidth
   longhaul set --hosts web1,db1 web1 db1 --delay 50ms --for 10m
   longhaul set paris tokyo --only 5432 --rtt 80ms     # one port
@@ -63,7 +64,7 @@ pub(super) struct SetArgs {
     /// list. Inside `longhaul wrap`, the default is both directions
     #[arg(add = shell_completion::nodes())]
     from: Option<String>,
-    /// Receiving nodes, in the same form as FROM
+    /// Receiving nodes, in the same form as FROM [default: all]
     #[arg(conflicts_with_all = ["up", "down"], add = shell_completion::nodes())]
     to: Option<String>,
     /// Also change the reverse paths
@@ -159,15 +160,12 @@ impl SetArgs {
                 &PathChanges::default(),
             )
         } else if let Some(from) = from {
-            ensure!(
-                to.is_some() || !self.options.needs_receivers(),
-                "TO is missing; name the receiving nodes, or '*' for all{}",
-                if from.contains(':') {
-                    "; for one port, add `--only 80`"
-                } else {
-                    ""
-                }
-            );
+            let port = from
+                .rsplit_once(':')
+                .and_then(|(_, port)| port.parse::<u16>().ok());
+            if let Some(port) = port {
+                bail!("FROM takes only nodes; for one port, add `--only {port}`");
+            }
             return self.options.changes(from, to, self.both);
         } else {
             return self.options.wrapped_changes();
@@ -274,7 +272,8 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
         messages.push(Message::result(format!("removed: {removed}")));
     }
     messages.push(Message::detail(writes(operations)));
-    messages.extend(closing(format!("set on {testbed}"), end, &args.duration));
+    let done = if args.clear { "undone" } else { "set" };
+    messages.extend(closing(format!("{done} on {testbed}"), end, &args.duration));
     output::summarize(out, true, messages)?;
     Ok(ExitCode::SUCCESS)
 }

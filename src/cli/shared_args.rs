@@ -14,7 +14,7 @@ use super::matrix::MatrixSource;
 use longhaul_core::limited_reader;
 use longhaul_core::program::time;
 use longhaul_core::text_decoding::decode;
-use longhaul_core::units::{Probability, Rate, Span};
+use longhaul_core::units::{Delay, Probability, Rate, Rtt, Span};
 use longhaul_formats::Quantity;
 use longhaul_formats::internal::{SheetChoice, read_table_file};
 use longhaul_matrix::DelayMatrix;
@@ -43,6 +43,12 @@ pub(super) fn table_text(path: &Path) -> anyhow::Result<String> {
 pub(super) struct MatrixInputArgs {
     #[command(flatten)]
     source: MatrixSource,
+    /// One-way delay of all paths, for a list of nodes such as app,db,cache in place of MATRIX
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["example", "split_rtt"])]
+    delay: Option<Delay>,
+    /// Like --delay, but as the round-trip time
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["delay", "example", "split_rtt"])]
+    rtt: Option<Rtt>,
     /// Jitter for all paths, such as 2ms, or a matrix file with one value per path
     #[arg(long, value_name = "JITTER|FILE", value_parser = value_or_table::<Span>())]
     jitter: Option<PathBuf>,
@@ -155,6 +161,10 @@ impl MatrixInputArgs {
         Ok(self.table_for(None)?.for_lab())
     }
 
+    fn uniform_delay(&self) -> Option<Delay> {
+        self.delay.or(self.rtt.map(|rtt| rtt.split_evenly().1))
+    }
+
     fn table_files(&self) -> ImpairmentTableFiles {
         ImpairmentTableFiles {
             jitter: self.jitter.clone(),
@@ -169,10 +179,17 @@ impl MatrixInputArgs {
         &self,
         nodes: Option<&[LookupNode]>,
     ) -> anyhow::Result<IntendedNetwork> {
-        let table = match nodes {
-            Some(nodes) => self.source.for_members(&self.table_files(), nodes)?,
-            None => self.source.intended(&self.table_files())?,
+        let table_files = self.table_files();
+        let table = if let Some(delay) = self.uniform_delay() {
+            self.source.uniform(delay, &table_files)?
+        } else {
+            self.source.refuse_node_list()?;
+            match nodes {
+                Some(nodes) => self.source.for_members(&table_files, nodes)?,
+                None => self.source.intended(&table_files)?,
+            }
         };
+
         self.sharing.note_if_unused(table.has_links());
         Ok(self.sharing.apply(table))
     }
@@ -181,6 +198,8 @@ impl MatrixInputArgs {
     pub(super) const fn from_source(source: MatrixSource, sharing: LinkSharingArgs) -> Self {
         Self {
             source,
+            delay: None,
+            rtt: None,
             jitter: None,
             loss: None,
             rate: None,
@@ -205,12 +224,17 @@ impl MatrixInputArgs {
 
     /// Returns the path of the input if it is an impairment file.
     pub(super) fn impairment_file(&self) -> Option<&Path> {
-        self.source.impairment_file()
+        self.source
+            .impairment_file()
+            .filter(|_| self.uniform_delay().is_none())
     }
 
     /// Returns the default name of a lab or run, derived from the file name.
     pub(super) fn stem(&self) -> String {
-        self.source.stem()
+        match self.uniform_delay() {
+            Some(_) => "lab".to_owned(),
+            None => self.source.stem(),
+        }
     }
 
     /// Returns the file name of the matrix, for messages and records.

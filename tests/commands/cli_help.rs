@@ -202,7 +202,25 @@ fn usage_errors_are_helpful() {
         (&["delay"], "`longhaul apply`"),
         (&["init"], "`longhaul example DIR`"),
         (&["set", "a", "b", "--latency", "5ms"], "tip: use --delay"),
-        (&["apply", "--latency=5ms"], "`longhaul set FROM TO --delay"),
+        (&["apply", "--latency=5ms"], "tip: use --delay"),
+        (&["lab", "up", "a,b"], "add their delay, as in --delay 50ms"),
+        (&["lab", "up", "a.csv", "--rtt=5ms"], "need a list of nodes"),
+        (
+            &["lab", "up", "aws:us-east-1,eu-west-1", "--rtt=5ms"],
+            "need a list of nodes",
+        ),
+        (
+            &["lab", "up", "a,a", "--rtt=5ms"],
+            "invalid list of nodes `a,a`",
+        ),
+        (
+            &["lab", "up", "a,", "--rtt=5ms"],
+            "invalid list of nodes `a,`",
+        ),
+        (
+            &["replay", "--latency=5ms"],
+            "`longhaul set FROM TO --delay",
+        ),
         (
             &["apply", "a.csv", "--loss", "101%"],
             "invalid value '101%'",

@@ -23,6 +23,27 @@ fn delays(user: &User) -> [String; 3] {
 }
 
 #[test]
+fn lab_of_listed_nodes_takes_changes_of_one_node() {
+    skip_without_namespaces!();
+    for (user, delay) in User::all().into_iter().zip(["--delay=20ms", "--rtt=40ms"]) {
+        user.succeed(&["lab", "up", "a,b,c", delay, "--detach"]);
+        assert_eq!(delays(&user), ["20.0", "20.0", "20.0"]);
+        assert_round_trip(&user, ("b", "c"), 40.0);
+
+        user.succeed(&["set", "a", "--delay", "60ms"]);
+        assert_eq!(delays(&user), ["60.0", "20.0", "60.0"]);
+        user.succeed(&["set", "a", "--clear"]);
+        user.succeed(&["set", "b", "--delay", "30ms", "--both"]);
+        assert_eq!(delays(&user), ["30.0", "30.0", "20.0"]);
+        assert_round_trip(&user, ("b", "c"), 60.0);
+
+        let set = user.succeed(&["set", "c", "--loss", "5%"]);
+        assert!(set.starts_with("c → a  20ms loss 5%"), "{set}");
+        user.succeed(&["lab", "down", "lab"]);
+    }
+}
+
+#[test]
 fn set_changes_and_restores_paths() {
     skip_without_namespaces!();
     for user in User::all() {
@@ -101,7 +122,7 @@ fn invalid_set_command_changes_nothing() {
             "the path from a to b: a jitter of 30ms is more than the delay of 20ms",
         ),
         (&["a", "b"], "required arguments were not provided"),
-        (&["a", "--loss", "1%"], "TO is missing"),
+        (&["a:80", "--loss", "1%"], "add `--only 80`"),
         (
             &["a", "b", "--clear", "--loss", "1%"],
             "cannot be used with",

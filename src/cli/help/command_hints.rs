@@ -23,7 +23,7 @@ fn command_hint(first: &str, word: &str) -> Option<&'static str> {
             "to start a lab, use `longhaul lab up`; for a program that was stopped or killed, `longhaul lab restart`"
         }
         "start" | "create" => START_LAB,
-        "down" | "stop" | "destroy" | "delete" | "rm" => STOP_LAB,
+        "stop" | "destroy" | "delete" | "rm" => STOP_LAB,
         "shell" | "ssh" | "enter" => {
             "to run a program on a node, use `longhaul lab exec NODE -- COMMAND`"
         }
@@ -56,7 +56,7 @@ fn command_hint(first: &str, word: &str) -> Option<&'static str> {
 /// Returns a hint for an unknown argument of `command`, the first one or two arguments.
 fn argument_hint(command: &[&str], argument: &str) -> Option<&'static str> {
     Some(match (command, argument) {
-        (["set" | "wrap", ..], "--latency") => {
+        (["set" | "wrap" | "apply" | "verify", ..] | ["lab", "up" | "run"], "--latency") => {
             "use --delay, which takes a one-way delay such as 50ms, or --rtt"
         }
         (["set" | "wrap" | "apply" | "verify", ..] | ["lab", "up" | "run"], "--bandwidth") => {
@@ -134,7 +134,10 @@ fn surplus_hint(words: &[&str], word: &str) -> Option<&'static str> {
         (["measure"], _) if word.contains('.') => {
             "`measure` probes a running testbed; to emulate and measure a file, use `longhaul verify FILE`"
         }
-        (["status" | "measure" | "watch"], _) => {
+        (["measure" | "watch"], _) => {
+            "to probe a router or a server, use --targets; choose a lab with --name, or hosts with --hosts"
+        }
+        (["status"], _) => {
             "leave it out, as the command covers all nodes; choose a lab with --name, or hosts with --hosts"
         }
         _ => return None,

@@ -1,5 +1,6 @@
 //! The options that select a matrix or network to read, and say how to read it.
 
+mod node_list;
 mod recordings;
 
 use std::path::{Path, PathBuf};

@@ -181,6 +181,7 @@ subjects:
     forms: {plain: {setup: 'printf "name,region\nb,a\na,b\n" > members.csv', settings: TABLE=abc.csv}}
 
   - name: verify
+    samples: ["MATRIX=a,b --delay=7ms", "MATRIX=a,b --rtt=7ms"]
     exempt:
       --virtual: needs a kernel for virtual time; see tests/lab
       --line --name: change how the temporary lab is built, not what it does
@@ -211,7 +212,7 @@ subjects:
       --backend --node-backend: depend on the kernel; see tests/lab
       --until-eof --detach: decide when the lab ends; see tests/lab
       --virtual: needs a kernel for virtual time; see tests/lab
-    samples: [MATRIX=links.yaml --unshared]
+    samples: [MATRIX=links.yaml --unshared, "MATRIX=a,b,c --delay=7ms", "MATRIX=a,b,c --rtt=7ms"]
     forms:
       detached:
         namespaces: true
@@ -221,7 +222,7 @@ subjects:
   - name: lab run
     elsewhere: {--seed: needs a kernel for virtual time; see tests/lab}
     exempt: *lab-options
-    samples: [MATRIX=links.yaml --unshared, COMMAND=false, --timeout=1ms, --output=other]
+    samples: [MATRIX=links.yaml --unshared, "MATRIX=a,b,c --delay=7ms", "MATRIX=a,b,c --rtt=7ms", COMMAND=false, --timeout=1ms, --output=other]
     forms:
       plain:
         namespaces: true
@@ -301,13 +302,13 @@ subjects:
       --for --detach: acts on hosts; see tests/hosts
       --objects --from-creation: acts once the cluster has answered
       --name --example: must fit a running lab, and is refused otherwise
-    samples: [MATRIX=links.yaml --unshared]
+    samples: [MATRIX=links.yaml --unshared, "MATRIX=a,b,c --delay=7ms", "MATRIX=a,b,c --rtt=7ms"]
     forms:
       lab:
         namespaces: true
         setup: *abc-lab
         settings: MATRIX=abc-rtt.csv --split-rtt=halves
-        samples: ["!--split-rtt MATRIX=abc-slow.csv", "!--split-rtt MATRIX=links.yaml --unshared", "!--split-rtt MATRIX=abc.csv --rows=receivers", "!--split-rtt --split-rtt=halves"]
+        samples: ["!--split-rtt MATRIX=abc-slow.csv", "!--split-rtt MATRIX=links.yaml --unshared", "!--split-rtt MATRIX=abc.csv --rows=receivers", "!--split-rtt --split-rtt=halves", "!--split-rtt MATRIX=a,b,c --delay=7ms", "!--split-rtt MATRIX=a,b,c --rtt=7ms"]
         run: longhaul apply abc-slow.csv > /dev/null 2>&1; @ && longhaul status --json
         keep: '^file .*|"(does|shared)": .*|all delays are cleared after'
         exempt: {--refresh: "acts on faults, which this lab lacks"}

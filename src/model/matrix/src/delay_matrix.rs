@@ -86,6 +86,21 @@ impl DelayMatrix {
         })
     }
 
+    /// Builds a matrix with the same delay between all nodes.
+    #[doc(hidden)]
+    pub fn uniform(names: Vec<NodeName>, delay: Delay) -> Result<Self, MatrixError> {
+        let nodes = names.len();
+        if nodes > MAX_NODES {
+            return Err(MatrixError::TooManyNodes(nodes));
+        }
+
+        let mut delays = vec![delay; nodes * nodes];
+        for own in delays.iter_mut().step_by(nodes + 1) {
+            *own = Delay::ZERO;
+        }
+        Self::new(names, delays)
+    }
+
     /// Returns the assumptions made while reading the file. Commands print them; they are not
     /// saved.
     pub fn remarks(&self) -> &[String] {

@@ -317,12 +317,7 @@ fn uniform_matrix(
         return Err(out_of_range(location, "nodes", &nodes, "from 1 to 1000"));
     }
     let names = (1..=nodes).map(NodeName::numbered).collect();
-    let mut delays = vec![delay; nodes * nodes];
-    delays
-        .iter_mut()
-        .step_by(nodes + 1)
-        .for_each(|own| *own = Delay::ZERO);
-    DelayMatrix::new(names, delays).map_err(|error| (location, error.into()))
+    DelayMatrix::uniform(names, delay).map_err(|error| (location, error.into()))
 }
 
 /// One-way delay between copies of the same node.
