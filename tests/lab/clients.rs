@@ -114,6 +114,35 @@ fn installed_pytest_plugin_passes_its_tests_in_parallel() {
     assert_shown("docs/guides/test-runners.md", "pytest -q", &printed);
     check_example_under_wrap(&site);
     check_table_for_toxiproxy(&site);
+    check_test_of_readme(&site);
+}
+
+/// Runs the README's test against a web server that is already running.
+fn check_test_of_readme(site: &Path) {
+    const SCRIPT: &str = r#"
+PATH=$PATH:/usr/sbin:/sbin
+ip link set lo up
+/usr/bin/python3 -m http.server --bind 127.0.0.1 8080 > /dev/null 2>&1 &
+trap 'kill $!' EXIT
+until curl -so /dev/null 127.0.0.1:8080; do sleep 0.05; done
+printf %s "$1" > test_outage.py
+unshare --map-user=1000 --map-group=1000 longhaul wrap --only 8080 -- "$0" -q -p no:cacheprovider test_outage.py 2>&1
+"#;
+    let (_, block) = include_str!("../../README.md")
+        .split_once("```python\n")
+        .unwrap();
+    let (test, _) = block.split_once("```").unwrap();
+
+    let user = User::all().remove(0);
+    let printed = succeed(
+        in_copy(&user, "python", Path::new("unshare"))
+            .args(["-rn", "sh", "-ec", SCRIPT])
+            .arg(site.join("bin/pytest"))
+            .arg(test)
+            .env("PYTHONPATH", site),
+    );
+
+    assert_shown("README.md", "longhaul wrap --only 8080 -- pytest", &printed);
 }
 
 /// Runs the commands of the guide's table against a web server that is already running.
