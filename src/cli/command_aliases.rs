@@ -3,7 +3,8 @@
 use std::ffi::OsString;
 
 /// Words that can mean only one command, with that command.
-const ALIASES: [(&[&str], &[&str]); 7] = [
+const ALIASES: [(&[&str], &[&str]); 8] = [
+    (&["down"], &["lab", "down"]),
     (&["exec"], &["lab", "exec"]),
     (&["lab", "verify"], &["verify", "--running-lab"]),
     (&["plan", "run"], &["run"]),

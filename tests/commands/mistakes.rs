@@ -85,6 +85,7 @@ fn wrong_commands_and_arguments() {
         ("partition a b 10s", "--for 10s"),
         ("clear a b", "set FROM TO --clear"),
         ("measure net.csv", "`longhaul verify FILE`"),
+        ("measure router", "--targets"),
         ("status mine", "--name"),
         ("status --hosts a b", "commas"),
         ("ci --matrix net.csv make test", "put `--`"),

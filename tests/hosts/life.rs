@@ -115,13 +115,13 @@ fn detached_delays_can_be_managed_until_they_expire() {
         );
         let (table, _) = fixture.run_expecting(&["status", "--hosts", "edge.yaml"], 0);
         assert!(
-            table.contains("60ms–120ms") && table.contains("0 of 3 nodes differ"),
+            table.contains("60ms–120ms") && table.contains("PASS: all nodes of "),
             "{table}"
         );
         let set = |args: &[&str]| {
             let (text, _) =
                 fixture.run_expecting(&[&["set", "--hosts", "edge.yaml"], args].concat(), 0);
-            assert!(text.contains("set on testbed `edge`"), "{text}");
+            assert!(text.contains(" on testbed `edge`"), "{text}");
             let (table, _) = fixture.run_expecting(&["status", "-v", "--hosts", "edge.yaml"], 0);
             table
         };

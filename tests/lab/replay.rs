@@ -260,7 +260,7 @@ fn interrupted_replay_keeps_delays_of_last_step() {
         [25.0, 90.0].iter().any(|known| (left - known).abs() < 1e-6),
         "{left}"
     );
-    assert!(user.succeed(&["status"]).contains("0 of 3 nodes differ"));
+    assert!(user.succeed(&["status"]).contains("PASS: all nodes of "));
     user.succeed(&["lab", "down"]);
 }
 

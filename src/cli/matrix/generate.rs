@@ -56,7 +56,7 @@ struct RandomArgs {
     /// Number of nodes
     #[arg(long, value_name = "N", default_value_t = 9)]
     nodes: usize,
-    /// Base delay of every path
+    /// Delay of every path, before a random factor from 0.5 to 1.5
     #[arg(long, value_name = "DELAY", default_value = "5ms")]
     base: Delay,
     /// Upper limit of the random delay added to --base; nodes close in the node list get less

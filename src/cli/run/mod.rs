@@ -66,7 +66,7 @@ pub(super) struct RunArgs {
     /// Plan file (YAML)
     #[arg(add = shell_completion::plans(), required_unless_present = "example")]
     plan: Option<PathBuf>,
-    /// Run a paper's built-in plan in a lab, in 5 to 8 minutes; `longhaul example DIR` writes
+    /// Run a paper's built-in plan in a lab, in up to ten minutes; `longhaul example DIR` writes
     /// it for editing
     #[arg(
         long,

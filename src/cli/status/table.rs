@@ -50,7 +50,7 @@ pub(super) fn closing(
         Some(problem) => format!("FAIL: {problem}; {drift}"),
         None if wrong > 0 => format!("FAIL: {drift}"),
         None if is_clear => format!("no delays are applied; {drift}"),
-        None => format!("PASS: {drift}"),
+        None => format!("PASS: all nodes of {testbed} have their delays"),
     }));
     messages
 }

@@ -66,7 +66,7 @@ fn old_and_new_versions_manage_each_others_delays() {
             install(&fixture, agent);
             succeed(&fixture, first, "apply near.csv --detach --for 1h");
             let status = succeed(&fixture, second, "status");
-            assert!(status.contains("0 of 2 nodes differ from "), "{status}");
+            assert!(program::reports_no_drift(&status), "{status}");
             assert_round_trip(&fixture, 20.0);
             succeed(&fixture, second, "measure --tolerance 5%,5ms");
             succeed(&fixture, second, "apply far.csv --detach --for 1h");
@@ -166,7 +166,7 @@ fn agent_daemon_upgrade_does_not_disturb_traffic() {
             "{early} early, of {sent:?}\n{printed}"
         );
         let status = succeed(&fixture, Path::new(CURRENT), "status");
-        assert!(status.contains("0 of 2 nodes differ from "), "{status}");
+        assert!(program::reports_no_drift(&status), "{status}");
         succeed(&fixture, Path::new(CURRENT), "clear");
         assert_eq!(fixture.network_state(0), before);
     });

@@ -37,7 +37,10 @@ fn old_and_new_versions_manage_each_others_labs() {
         };
         succeed(first, "lab up near.csv --name left --detach");
         assert!(succeed(second, "lab list").contains("left"));
-        assert!(succeed(second, "status --name left").contains("0 of 2 nodes differ"));
+        assert!(program::reports_no_drift(&succeed(
+            second,
+            "status --name left"
+        )));
         assert!(succeed(second, "apply far.csv --name left").starts_with("applied to lab `left`"));
         // The tolerance is half of the change, so the earlier delay fails.
         let measured = succeed(second, "measure --name left --tolerance 5%,10ms");

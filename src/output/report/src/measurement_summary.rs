@@ -281,6 +281,9 @@ impl<'a> MeasurementSummary<'a> {
                     span_millis(error.p50)
                 )
             }
+            _ if !self.judges_delays && open.iter().all(|path| path.from == open[0].from) => {
+                format!("PASS: {}", targets_answer(open.len()))
+            }
             _ => format!("PASS for reachability; no delay was judged; {paths} up"),
         }];
         if !cut.is_empty() {
@@ -335,6 +338,14 @@ fn paths_are(count: usize, are_all: bool) -> String {
         2 if are_all => "both paths are".to_owned(),
         _ if are_all => format!("all {} paths are", thousands(count)),
         _ => format!("{} paths are", thousands(count)),
+    }
+}
+
+fn targets_answer(count: usize) -> String {
+    match count {
+        1 => "the target answers".to_owned(),
+        2 => "both targets answer".to_owned(),
+        _ => format!("all {} targets answer", thousands(count)),
     }
 }
 

@@ -117,7 +117,7 @@ pub(super) fn by_topology(
     let caption = format!(
         "{}, by topology: mean (minimum–maximum) over {}",
         metric.heading(),
-        counted(results.description.repetitions as usize, "repetition")
+        counted(results.repetitions() as usize, "repetition")
     );
     page_blocks::table(caption, &head, rows.collect())
 }

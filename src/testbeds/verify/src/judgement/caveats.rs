@@ -189,6 +189,7 @@ fn clock_notes(clocks: &NodeClocks, addresses: &BTreeSet<NodeIndex>) -> Vec<Mess
     let bounds: Option<Vec<Span>> = pairs.map(|(from, to)| clocks.bound(from, to)).collect();
     let known = match bounds.and_then(|bounds| bounds.into_iter().max()) {
         Some(max) => {
+            let max = Span::from_micros(max.as_nanos().div_ceil(1_000));
             format!("one-way delays may be off by up to {max} due to clock uncertainty")
         }
         None => "one-way delays are unreliable, as some clocks could not be read".to_owned(),
