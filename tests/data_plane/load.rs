@@ -1,6 +1,6 @@
 //! Tests of `longhaul load`.
 
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener};
 use std::process::{Command, Output, Stdio};
 use std::sync::{Arc, Mutex};
@@ -125,6 +125,29 @@ fn avoids_coordinated_omission() {
 }
 
 #[test]
+fn sends_its_method_once_it_has_a_start_time() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/x", listener.local_addr().unwrap());
+    let mut running = Command::new(env!("CARGO_BIN_EXE_longhaul"))
+        .args(["load", &url, "--request-rate", "10/s", "--for", "1s"])
+        .args(["--method", "PUT", "--start-on-input"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+
+    let mut lines = BufReader::new(running.stdout.take().unwrap()).lines();
+    let ready = lines.next().unwrap().unwrap();
+    assert!(ready.contains(r#""ready":true"#), "{ready}");
+    writeln!(running.stdin.take().unwrap(), "0").unwrap();
+
+    let (stream, _) = listener.accept().unwrap();
+    let request = BufReader::new(stream).lines().next().unwrap().unwrap();
+    assert_eq!(request, "PUT /x HTTP/1.1");
+    running.wait().unwrap();
+}
+
+#[test]
 fn ctrl_c_reports_partial_results() {
     let folder = tempfile::tempdir().unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -245,7 +268,7 @@ fn measures_many_clients_over_http1_and_http2() {
             "1s",
         ];
         let judged = [
-            "--within",
+            "--slo",
             "900ms",
             "--at-least",
             "0.9",

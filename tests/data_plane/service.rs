@@ -61,6 +61,62 @@ fn processing_time_includes_queueing() {
 }
 
 #[test]
+fn cores_do_the_asked_work_side_by_side() {
+    const REQUEST: &str = "GET / HTTP/1.1\r\nHost: s\r\nX-Longhaul-Work: 1s\r\n\r\n";
+    let service = Program::start(&["service", "--time", "1ms", "--asked-work", "--cores", "3"]);
+    let address = service.address();
+
+    let clients = [(); 3].map(|()| thread::spawn(move || send_request(address, REQUEST).unwrap()));
+
+    for client in clients {
+        let answer = client.join().unwrap();
+        let took: Span = answer
+            .header("x-longhaul-processing")
+            .unwrap()
+            .parse()
+            .unwrap();
+        assert!(
+            (Span::from_secs(1)..Span::from_secs(2)).contains(&took),
+            "{took}"
+        );
+    }
+}
+
+#[test]
+fn call_timeout_decides_whether_a_slow_dependency_fails_the_request() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let text = "\
+apiVersion: longhaul/v1
+services: [{name: a, cpu: 1, memory: 1}, {name: b, cpu: 1, memory: 1}]
+calls: []
+requests: {post: {to: a, then: [{to: b}]}}
+";
+    std::fs::write(file.path(), text).unwrap();
+    let slow = Program::start(&["service", "--time", "1s", "--cores", "2"]);
+    let proxy = slow.address().to_string();
+
+    for (timeout, succeeds) in [("100ms", false), ("1m", true)] {
+        let application = [
+            "--application",
+            file.path().to_str().unwrap(),
+            "--proxy",
+            &proxy,
+        ];
+        let options = ["service", "--time", "0ms", "--call-timeout", timeout];
+        let service = Program::start(&[&options[..], &application].concat());
+
+        let request = "GET / HTTP/1.1\r\nHost: s\r\nX-Longhaul-Request: post\r\n\r\n";
+        let answer = send_request(service.address(), request).unwrap();
+        assert_eq!(
+            answer.status == 200,
+            succeeds,
+            "{timeout}: {}",
+            answer.text()
+        );
+    }
+}
+
+#[test]
 fn application_service_calls_dependencies() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let text = "\

@@ -639,7 +639,11 @@ subjects:
     forms: {cluster: *cluster}
     elsewhere: {"*": acts once the cluster has answered; see tests}
   - name: move
-    exempt: {--kube WORKLOAD FROM TO: is required, MORE: takes three values; see tests/commands/move_cli.rs}
+    exempt:
+      --kube WORKLOAD FROM TO: is required
+      MORE: takes three values; see tests/commands/move_cli.rs
+      --steering: acts on running pods; see agents/cluster/tests
+      --time-limit: bounds the same search as for `place`
     forms: {cluster: {<<: *cluster, settings: WORKLOAD=web FROM=a TO=b --kube}}
     elsewhere: {"*": acts once the cluster has answered; see tests}
   - name: manifests measure
