@@ -221,7 +221,7 @@ mod tests {
         assert_eq!(
             report(lateness(30, 1), 10).text().as_deref(),
             Some(
-                "note: the emulation could not keep up: 30 of 120 packets were late, by 12.5 ms on \
+                "the emulation could not keep up: 30 of 120 packets were late, by 12.5 ms on \
                  average and 80.0 ms at most; send less traffic, or use more CPUs"
             )
         );
