@@ -231,10 +231,7 @@ impl MatrixInputArgs {
 
     /// Returns the default name of a lab or run, derived from the file name.
     pub(super) fn stem(&self) -> String {
-        match self.uniform_delay() {
-            Some(_) => "lab".to_owned(),
-            None => self.source.stem(),
-        }
+        self.source.stem()
     }
 
     /// Returns the file name of the matrix, for messages and records.

@@ -39,7 +39,7 @@ fn lab_of_listed_nodes_takes_changes_of_one_node() {
 
         let set = user.succeed(&["set", "c", "--loss", "5%"]);
         assert!(set.starts_with("c → a  20ms loss 5%"), "{set}");
-        user.succeed(&["lab", "down", "lab"]);
+        user.succeed(&["lab", "down", "a-b-c"]);
     }
 }
 
