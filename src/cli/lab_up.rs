@@ -31,7 +31,8 @@ use longhaul_testbed::TestbedError;
 pub(super) struct UpArgs {
     #[command(flatten)]
     lab: LabSetupArgs,
-    /// Name of the lab [default: the matrix file's or the nodes' names; with --until-eof, a unique name]
+    /// Name of the lab [default: the matrix file's or the nodes' names; with --until-eof, a unique
+    /// name]
     #[arg(long)]
     name: Option<String>,
     /// Leave the lab running in the background

@@ -11,7 +11,7 @@ use serde_json::json;
 use super::exit_codes::yes_or_no;
 use super::json_option::JsonOutputArgs;
 use super::output_formatting::json_instead;
-use super::selector_options::SelectorOptions;
+use super::selector_options::{SelectorOptions, with_port_hint};
 use super::shell_completion;
 use super::testbed_selection::TestbedSelectionArgs;
 use super::timed_change::{ChangeDurationArgs, change_notes, closing};
@@ -248,7 +248,9 @@ pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<E
     };
     let change = RuleChange::Heal(partition).for_ports(&selectors.ports(&args.target)?);
     let mut testbed = args.target.connect_to_heal()?;
-    let outcome = testbed.change(&change, &testbed.regions())?;
+    let outcome = testbed
+        .change(&change, &testbed.regions())
+        .map_err(|error| with_port_hint(error.into(), args.a.as_deref()))?;
     print_healed(&testbed, outcome, args.target.is_list()?, &args.json, out)
 }
 

@@ -87,6 +87,16 @@ impl SelectorOptions {
     }
 }
 
+/// Adds the way to name a port to an `error`, if `nodes` was written as `NODE:PORT`.
+pub(super) fn with_port_hint(error: anyhow::Error, nodes: Option<&str>) -> anyhow::Error {
+    match nodes.and_then(|nodes| nodes.rsplit_once(':')) {
+        Some((node, port)) if port.parse::<u16>().is_ok() => error.context(format!(
+            "for one port, name only `{node}`, and add `--only {port}`"
+        )),
+        _ => error,
+    }
+}
+
 fn has_port(selectors: &[TrafficSelector], port: u16) -> bool {
     PortRange::new(port, port).is_some_and(|range| {
         selectors

@@ -6,7 +6,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use clap::{ArgGroup, Args};
 use serde_json::{Value, json};
 
@@ -16,7 +16,7 @@ use super::override_lines::{
     self, DownlinkOverride, LinkOverride, describe, document, is_visible, rates_in_effect,
 };
 use super::path_options::PathOptions;
-use super::selector_options::SelectorOptions;
+use super::selector_options::{SelectorOptions, with_port_hint};
 use super::shell_completion;
 use super::testbed_selection::TestbedSelectionArgs;
 use super::timed_change::{ChangeDurationArgs, change_notes, closing};
@@ -160,12 +160,6 @@ impl SetArgs {
                 &PathChanges::default(),
             )
         } else if let Some(from) = from {
-            let port = from
-                .rsplit_once(':')
-                .and_then(|(_, port)| port.parse::<u16>().ok());
-            if let Some(port) = port {
-                bail!("FROM takes only nodes; for one port, add `--only {port}`");
-            }
             return self.options.changes(from, to, self.both);
         } else {
             return self.options.wrapped_changes();
@@ -205,9 +199,10 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     }
     let regions = args.regions(&testbed)?;
     let command = (!args.clear).then_some("set");
-    let (outcome, end) =
-        args.duration
-            .change(&args.target, &mut testbed, changes, &regions, command)?;
+    let (outcome, end) = args
+        .duration
+        .change(&args.target, &mut testbed, changes, &regions, command)
+        .map_err(|error| with_port_hint(error, args.from.as_deref()))?;
     let changes = outcome.changes(testbed.scope());
     let set_links = outcome
         .topologies()

@@ -44,10 +44,10 @@ pub(super) struct MatrixInputArgs {
     #[command(flatten)]
     source: MatrixSource,
     /// One-way delay of all paths, for a list of nodes such as app,db,cache in place of MATRIX
-    #[arg(long, value_name = "TIME", conflicts_with_all = ["example", "split_rtt"])]
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["example", "rows", "split_rtt"])]
     delay: Option<Delay>,
     /// Like --delay, but as the round-trip time
-    #[arg(long, value_name = "TIME", conflicts_with_all = ["delay", "example", "split_rtt"])]
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["delay", "example", "rows", "split_rtt"])]
     rtt: Option<Rtt>,
     /// Jitter for all paths, such as 2ms, or a matrix file with one value per path
     #[arg(long, value_name = "JITTER|FILE", value_parser = value_or_table::<Span>())]

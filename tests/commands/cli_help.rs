@@ -203,11 +203,17 @@ fn usage_errors_are_helpful() {
         (&["init"], "`longhaul example DIR`"),
         (&["set", "a", "b", "--latency", "5ms"], "tip: use --delay"),
         (&["apply", "--latency=5ms"], "tip: use --delay"),
+        (&["lab", "up", "DB,db", "--rtt=5ms"], "`db` is repeated"),
+        (&["lab", "up", "a,localhost", "--rtt=5ms"], "`localhost` is"),
+        (&["lab", "up", "a,b c", "--rtt=5ms"], "not a host name"),
         (&["lab", "up", "a,b"], "add their delay, as in --delay 50ms"),
-        (&["lab", "up", "a.csv", "--rtt=5ms"], "need a list of nodes"),
+        (
+            &["lab", "up", "a.csv", "--rtt=5ms"],
+            "need a list of two or more nodes",
+        ),
         (
             &["lab", "up", "aws:us-east-1,eu-west-1", "--rtt=5ms"],
-            "need a list of nodes",
+            "need a list of two or more nodes",
         ),
         (
             &["lab", "up", "a,a", "--rtt=5ms"],

@@ -76,6 +76,10 @@ fn programs_start_and_stop_with_lab() {
                     && String::from_utf8_lossy(&status.stdout)
                         .contains("`weak` on `b` has ended with exit code 3")
             });
+            let status = user.run(&["status", "--json"]).stdout;
+            let status: serde_json::Value = serde_json::from_slice(&status).unwrap();
+            let problem = status["problems"][0].as_str().unwrap();
+            assert!(problem.contains("`weak` on `b` has ended"), "{status}");
             user.succeed(&["lab", "down"]);
             unchanged(&user, &host);
         }

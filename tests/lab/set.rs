@@ -39,6 +39,18 @@ fn lab_of_listed_nodes_takes_changes_of_one_node() {
 
         let set = user.succeed(&["set", "c", "--loss", "5%"]);
         assert!(set.starts_with("c → a  20ms loss 5%"), "{set}");
+
+        user.succeed(&["set", "c", "--loss", "50%"]);
+        let verified = user.run(&["lab", "verify", "a,b,c", delay, "--probes", "2"]);
+        let text = String::from_utf8_lossy(&verified.stdout);
+        assert_eq!(verified.status.code(), Some(1), "{verified:?}");
+        assert!(
+            text.contains("also has loss") && !text.contains("MTU"),
+            "{text}"
+        );
+
+        let error = user.fail(&["heal", "c:80"], 2);
+        assert!(error.contains("add `--only 80`"), "{error}");
         user.succeed(&["lab", "down", "a-b-c"]);
     }
 }

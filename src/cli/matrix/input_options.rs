@@ -164,7 +164,11 @@ impl MatrixSource {
 
     /// Returns the default name of a lab or run, derived from the file name.
     pub fn stem(&self) -> String {
-        stem(self.file(), "lab")
+        match self.node_list() {
+            // Otherwise the text after the last dot would count as an extension.
+            Some(list) => stem(Path::new(&format!("{list}.csv")), "lab"),
+            None => stem(self.file(), "lab"),
+        }
     }
 
     /// Returns the file name of the matrix, for messages and records.

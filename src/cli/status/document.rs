@@ -38,6 +38,10 @@ impl StatusReport {
         if let Some(faults) = &self.faults {
             status["faults"] = json!(faults);
         }
+        if self.other_problem().is_some() {
+            let failed = self.survey.kept.iter().filter(|_| self.survey.has_failed);
+            status["problems"] = json!(failed.chain(&self.overdue).collect::<Vec<_>>());
+        }
         if !self.activity.is_empty() {
             status["activity"] = json!(self.activity);
         }

@@ -62,8 +62,8 @@ impl StatusReport {
         messages
     }
 
-    /// Lists what `longhaul set` has overridden, and its rules, under a heading. A rule that makes no
-    /// difference now may still override a later step of a replay.
+    /// Lists what `longhaul set` has overridden, and its rules, under a heading. A rule that makes
+    /// no difference now may still override a later step of a replay.
     fn set_lines(&self) -> Vec<String> {
         let mut lines: Vec<String> = self
             .links

@@ -1,11 +1,14 @@
 //! Reads a list of names, such as `app,db,cache`, in place of a matrix file.
 
+use std::net::IpAddr;
 use std::path::Path;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail};
 
 use super::MatrixSource;
 use crate::cli::matrix::input_notes::noted;
+use longhaul_core::topology::NodeName;
+use longhaul_core::topology::lookup::host_names;
 use longhaul_core::units::Delay;
 use longhaul_formats::csv::{CsvOptions, to_csv};
 use longhaul_formats::internal::cloud_selection;
@@ -16,25 +19,22 @@ use longhaul_network::intended::{ImpairmentTableFiles, IntendedNetwork};
 const LIST: &str = "the list of nodes";
 
 impl MatrixSource {
-    /// Returns the argument if it has the form of a list of names.
-    fn node_list(&self) -> Option<&str> {
+    /// Returns the argument if it is a list of names, and not a file or a list of cloud regions.
+    pub(super) fn node_list(&self) -> Option<&str> {
         let argument = self.matrix.as_deref()?;
         let list = argument.to_str()?;
-        (list.contains(',') && !list.contains('/') && cloud_selection(argument).is_none())
-            .then_some(list)
+        let is_file = list.contains('/') || argument.exists();
+        (list.contains(',') && !is_file && cloud_selection(argument).is_none()).then_some(list)
     }
 
     /// Fails if the argument is a list of names, which needs a delay.
     pub(in crate::cli) fn refuse_node_list(&self) -> anyhow::Result<()> {
-        let Some(list) = self.node_list() else {
-            return Ok(());
-        };
-
-        ensure!(
-            Path::new(list).exists(),
-            "there is no file `{list}`; for nodes with these names, add their delay, as in --delay 50ms"
-        );
-        Ok(())
+        match self.node_list() {
+            Some(list) => bail!(
+                "there is no file `{list}`; for nodes with these names, add their delay, as in --delay 50ms"
+            ),
+            None => Ok(()),
+        }
     }
 
     /// Returns the network with `delay` between all nodes of the list.
@@ -45,13 +45,13 @@ impl MatrixSource {
     ) -> anyhow::Result<IntendedNetwork> {
         let list = self.node_list().with_context(|| {
             format!(
-                "--delay and --rtt need a list of nodes, such as app,db,cache, in place of `{}`; to \
-                 change the delays of a running testbed, use `longhaul set`",
+                "--delay and --rtt need a list of two or more nodes, such as app,db, in place of \
+                 `{}`; to change the delays of a running testbed, use `longhaul set`",
                 self.source_name()
             )
         })?;
-        let matrix =
-            parse(list, delay).with_context(|| format!("invalid list of nodes `{list}`"))?;
+        let names = parse(list).with_context(|| format!("invalid list of nodes `{list}`"))?;
+        let matrix = DelayMatrix::uniform(names, delay)?;
 
         let table = to_csv(&matrix, CsvOptions::default());
         let options = self.split.options();
@@ -68,10 +68,18 @@ impl MatrixSource {
     }
 }
 
-fn parse(list: &str, delay: Delay) -> anyhow::Result<DelayMatrix> {
-    let names = list
+/// Parses the names. Programs must reach each node by its name, so it has to be a host name.
+fn parse(list: &str) -> anyhow::Result<Vec<NodeName>> {
+    let names: Vec<NodeName> = list
         .split(',')
         .map(|name| name.trim().parse())
         .collect::<Result<_, _>>()?;
-    Ok(DelayMatrix::uniform(names, delay)?)
+
+    for (name, host_names) in names.iter().zip(host_names(&names)) {
+        let is_address = name.as_str().parse::<IpAddr>().is_ok();
+        if !is_address && !host_names.iter().any(|known| known == name.as_str()) {
+            bail!("`{name}` is repeated, reserved, or not a host name; choose another name");
+        }
+    }
+    Ok(names)
 }

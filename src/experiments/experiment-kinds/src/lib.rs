@@ -2,7 +2,8 @@
 //!
 //! Each kind is a module that implements [`ExperimentKind`], with its own plan section, simulation,
 //! lab and figures. Add a new one to [`KINDS`] and to `examples/schemas.rs`. A program registers
-//! the kinds with the engine by naming this crate, at least with `use longhaul_experiment_kinds as _`.
+//! the kinds with the engine by naming this crate, at least with
+//! `use longhaul_experiment_kinds as _`.
 //!
 //! ```
 //! let kind = longhaul_experiment_kinds::KINDS.iter().find(|kind| kind.name() == "balancing");

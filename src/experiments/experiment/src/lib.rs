@@ -1,8 +1,8 @@
 //! The engine of experiments: it expands a plan into trials, runs them, stores their results in a
 //! run directory, and derives a report from that directory.
 //!
-//! It knows no kind of experiment. Other crates, such as `longhaul-experiment-kinds`, add theirs to the
-//! [`kind_registry`], and a program must link one of them to load a plan.
+//! It knows no kind of experiment. Other crates, such as `longhaul-experiment-kinds`, add theirs to
+//! the [`kind_registry`], and a program must link one of them to load a plan.
 //!
 //! # Layers
 //!

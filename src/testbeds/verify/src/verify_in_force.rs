@@ -52,6 +52,8 @@ pub fn verify_in_force(
         notes.extend(own_latency_notes(testbed, &real, &outcome.comparison));
     } else {
         outcome.comparison.verdict = Verdict::Fail;
+        // A loss that the file lacks would be blamed on the size of the packets.
+        outcome.check.large.clear();
         notes.extend(failures.into_iter().map(Message::failure));
     }
     Ok(VerifyOutcome {
