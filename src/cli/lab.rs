@@ -39,7 +39,7 @@ enum LabCommand {
     /// Start a lab from a delay matrix, or from a list of nodes and one delay
     #[command(after_help = "\
 Examples:
-  longhaul lab up app,db,cache --delay 50ms
+  longhaul lab up app,db,cache --delay 50ms   # until Ctrl-C
   longhaul lab up net.csv              # until Ctrl-C
   longhaul lab up net.csv --detach     # until `longhaul lab down`
   longhaul lab up aws:us-east-1,eu-west-1,ap-northeast-1  # see `networks`
