@@ -180,6 +180,10 @@ impl SetArgs {
 
 /// Runs `longhaul set`.
 pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+    set(args, out).map_err(|error| with_port_hint(error, args.from.as_deref()))
+}
+
+fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let changes = match args.tag {
         None => args.changes()?,
         Some(tag) if args.clear => vec![RuleChange::RemoveTagged(tag)],
@@ -199,10 +203,9 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     }
     let regions = args.regions(&testbed)?;
     let command = (!args.clear).then_some("set");
-    let (outcome, end) = args
-        .duration
-        .change(&args.target, &mut testbed, changes, &regions, command)
-        .map_err(|error| with_port_hint(error, args.from.as_deref()))?;
+    let (outcome, end) =
+        args.duration
+            .change(&args.target, &mut testbed, changes, &regions, command)?;
     let changes = outcome.changes(testbed.scope());
     let set_links = outcome
         .topologies()

@@ -19,6 +19,11 @@ pub(super) const HEADINGS: &[(&str, &[&str], &[&str])] = &[
         &["since", "until"],
     ),
     (
+        "Without a matrix",
+        &["split_rtt", "delay"],
+        &["delay", "rtt"],
+    ),
+    (
         "Other impairments",
         &["split_rtt", "loss"],
         &["jitter", "loss", "rate"],
@@ -252,7 +257,7 @@ pub(super) const COMMON: [(&str, &[&str]); 10] = [
     ("wrap", &["up", "down"]),
     ("verify", &["split_rtt"]),
     ("apply", &["split_rtt", "loss"]),
-    ("up", &["split_rtt", "loss"]),
+    ("up", &["split_rtt", "loss", "delay"]),
     ("run", &["split_rtt", "loss"]),
     ("ci", &["split_rtt", "lab", "on"]),
     ("place", &["kube"]),
