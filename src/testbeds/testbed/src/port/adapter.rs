@@ -132,7 +132,7 @@ impl NamesInFiles {
     }
 }
 
-/// What a command will do with the nodes that it claims.
+/// The purpose for which a command claims the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClaimKind {
     /// It keeps their delays until it exits.
