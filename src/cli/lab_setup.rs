@@ -1,5 +1,7 @@
 //! Set-up that the `lab` subcommands share: the options of a new lab, and its start.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 
 use super::lab_programs;
@@ -8,6 +10,8 @@ use longhaul_agent::awake;
 use longhaul_agent::entry_points::lab_environment;
 use longhaul_console::output;
 use longhaul_core::message::{Message, Role};
+use longhaul_core::topology::NodeName;
+use longhaul_core::topology::lookup::host_names;
 use longhaul_experiment_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_netns::{HostNetworkAccess, Lab, LabOptions};
 use longhaul_network::intended::{IntendedNetwork, Mtu, NameScope};
@@ -48,6 +52,29 @@ impl LabSetupArgs {
             line: DelayLineArgs::default(),
         }
     }
+}
+
+/// Warns of each node whose name resolves to another node, or to the loopback address.
+fn taken_name_warnings(nodes: &[NodeName]) -> Vec<Message> {
+    let all = host_names(nodes);
+    let taken: BTreeSet<String> = all
+        .iter()
+        .flatten()
+        .map(|name| name.to_lowercase())
+        .collect();
+
+    let mut warnings = Vec::new();
+    for (node, own) in nodes.iter().zip(&all) {
+        let name = node.as_str().to_lowercase();
+        let is_own = own.iter().any(|own| own.eq_ignore_ascii_case(&name));
+        if !is_own && (name == "localhost" || taken.contains(&name)) {
+            warnings.push(Message::warning(format!(
+                "programs cannot reach node `{node}` by that name, which resolves to another \
+                 address; rename the node"
+            )));
+        }
+    }
+    warnings
 }
 
 /// Starts a lab, including its delays, its route to external networks and its programs. Returns the
@@ -99,6 +126,7 @@ pub(super) fn bring_up(
     notes.extend(intended.note_messages());
     notes.extend(queue_note(intended));
     notes.extend(longhaul_netns::name_notes());
+    notes.extend(taken_name_warnings(matrix.names()));
     if wants_awake && !keep_awake {
         notes.push(Message::note(
             "the CPUs are not kept awake, because busy-waiting would use up the cgroup's \

@@ -48,7 +48,7 @@ fn current_commands_work_with_agents_from_first_release() {
     );
     let (code, status) = run(folder.path(), "status");
     assert!(
-        code == 0 && status.contains("10ms") && status.contains("PASS: all nodes of "),
+        code == 0 && status.contains("10ms") && status.contains("PASS: all 2 nodes of "),
         "{status}"
     );
     let (code, applied) = run(folder.path(), "apply far.csv --detach --for 1h");

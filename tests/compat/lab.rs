@@ -85,7 +85,7 @@ fn current_commands_work_with_lab_from_first_release() {
         listed["labs"][0]["version"], "0.1.0 (607e6beabea3)",
         "{listed}"
     );
-    assert!(succeed("status --name left").contains("PASS: all nodes of "));
+    assert!(succeed("status --name left").contains("PASS: all 2 nodes of "));
     assert!(succeed("apply far.csv --name left -v").starts_with("4 updates"));
     assert!(succeed("clear --name left").ends_with("cleared lab `left`\n"));
     assert_eq!(succeed("lab down --name left"), "lab `left` is down\n");

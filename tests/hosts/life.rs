@@ -115,13 +115,21 @@ fn detached_delays_can_be_managed_until_they_expire() {
         );
         let (table, _) = fixture.run_expecting(&["status", "--hosts", "edge.yaml"], 0);
         assert!(
-            table.contains("60ms–120ms") && table.contains("PASS: all nodes of "),
+            table.contains("60ms–120ms") && table.contains("PASS: all 3 nodes of "),
             "{table}"
         );
         let set = |args: &[&str]| {
             let (text, _) =
                 fixture.run_expecting(&[&["set", "--hosts", "edge.yaml"], args].concat(), 0);
-            assert!(text.contains(" on testbed `edge`"), "{text}");
+            let done = if args.contains(&"--clear") {
+                "undone"
+            } else {
+                "set"
+            };
+            assert!(
+                text.contains(&format!("{done} on testbed `edge`")),
+                "{text}"
+            );
             let (table, _) = fixture.run_expecting(&["status", "-v", "--hosts", "edge.yaml"], 0);
             table
         };

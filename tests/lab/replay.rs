@@ -260,7 +260,7 @@ fn interrupted_replay_keeps_delays_of_last_step() {
         [25.0, 90.0].iter().any(|known| (left - known).abs() < 1e-6),
         "{left}"
     );
-    assert!(user.succeed(&["status"]).contains("PASS: all nodes of "));
+    assert!(user.succeed(&["status"]).contains("PASS: all 3 nodes of "));
     user.succeed(&["lab", "down"]);
 }
 

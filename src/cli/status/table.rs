@@ -50,7 +50,8 @@ pub(super) fn closing(
         Some(problem) => format!("FAIL: {problem}; {drift}"),
         None if wrong > 0 => format!("FAIL: {drift}"),
         None if is_clear => format!("no delays are applied; {drift}"),
-        None => format!("PASS: all nodes of {testbed} have their delays"),
+        None if statuses.len() == 1 => format!("PASS: the node of {testbed} has its delays"),
+        None => format!("PASS: all {nodes} of {testbed} have their delays"),
     }));
     messages
 }

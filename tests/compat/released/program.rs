@@ -36,5 +36,5 @@ fn find_or_build(variable: &str, commit: &str) -> PathBuf {
 
 /// Returns `true` if the `status` of any version says that both nodes have their delays.
 pub(crate) fn reports_no_drift(status: &str) -> bool {
-    status.contains("0 of 2 nodes differ from ") || status.contains("PASS: all nodes of ")
+    status.contains("0 of 2 nodes differ from ") || status.contains("PASS: all 2 nodes of ")
 }

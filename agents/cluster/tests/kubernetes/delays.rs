@@ -91,7 +91,7 @@ fn kept_by_objects(cluster: &Cluster) {
         refused.refused("longhaul clear --kube");
     }
     let status = cluster.longhaul("status --kube");
-    status.printed("PASS: all nodes of ");
+    status.printed("PASS: all 3 nodes of ");
     status.printed("the cluster keeps these delays until");
 
     objects_follow_applied_files(cluster, &command);
