@@ -5,7 +5,7 @@ metadata:
   name: longhaul-traffic
   labels:
     app.kubernetes.io/part-of: longhaul
-    app.kubernetes.io/version: "0.8.0-dev"
+    app.kubernetes.io/version: "0.8.0"
     # For /run/netns of the node, and SYS_ADMIN.
     pod-security.kubernetes.io/enforce: privileged
 ---
@@ -15,7 +15,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: longhaul-observer
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0-dev"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
 rules:
   - apiGroups: [""]
     resources: [nodes, pods]
@@ -44,7 +44,7 @@ kind: Role
 metadata:
   name: longhaul-observer
   namespace: longhaul-traffic
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0-dev"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
 rules:
   - apiGroups: [""]
     resources: [pods/proxy]
@@ -55,7 +55,7 @@ kind: RoleBinding
 metadata:
   name: longhaul-rescheduler-observer
   namespace: longhaul-traffic
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0-dev"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -70,7 +70,7 @@ kind: DaemonSet
 metadata:
   name: longhaul-traffic
   namespace: longhaul-traffic
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0-dev"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
 spec:
   selector:
     matchLabels:
@@ -80,7 +80,7 @@ spec:
       labels:
         app.kubernetes.io/name: longhaul-traffic
         app.kubernetes.io/part-of: longhaul
-        app.kubernetes.io/version: "0.8.0-dev"
+        app.kubernetes.io/version: "0.8.0"
     spec:
       automountServiceAccountToken: false
       nodeSelector: {kubernetes.io/os: linux}
@@ -91,7 +91,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: agent
-          image: longhaul:0.8.0-dev
+          image: longhaul:0.8.0
           imagePullPolicy: IfNotPresent
           args: [traffic]
           env:
