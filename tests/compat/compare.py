@@ -6,10 +6,12 @@ an item may move to another crate, but each released type must still be one type
 """
 import argparse
 import gc
+import re
 import sys
 from collections import deque
 from pathlib import Path
 
+import libraries
 from rustdoc import Item, Workspace
 from signatures import Api, Declaration
 
@@ -33,6 +35,8 @@ class Comparison:
         self.unchecked: deque[tuple[str, Item]] = deque()
         self.internal: set[Item] = set()
         self.breaks: list[str] = []
+        # For each crate outside the workspace, a released item that names it.
+        self.library_users: dict[str, str] = {}
 
     def pair(self, label: str, old: Item, new: Item) -> None:
         if old not in self.pairs:
@@ -66,6 +70,8 @@ class Comparison:
             # Patterns and literals need the name of the type.
             if "exactly the" in old.text and not has_path:
                 continue
+            for crate in re.findall(r"(?<![\w:])(\w+)::", old.text):
+                self.library_users.setdefault(crate, label)
             candidates = [new for new in offered if self.agrees(old, new)]
             if not candidates:
                 self.breaks.append(f"{label}: lost `{old}`")
@@ -88,8 +94,8 @@ class Comparison:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--documented", action="store_true", help="ignore the release's hidden items")
-    parser.add_argument("--released", required=True, type=Path, help="folder of rustdoc JSON")
-    parser.add_argument("--current", required=True, type=Path, help="folder of rustdoc JSON")
+    parser.add_argument("--released", required=True, type=Path, help="folder of rustdoc JSON and Cargo.lock")
+    parser.add_argument("--current", required=True, type=Path, help="folder of rustdoc JSON and Cargo.lock")
     parser.add_argument("crates", nargs="+", help="the crates that programs depend on")
     options = parser.parse_args()
     # The JSON has millions of objects, none of which becomes garbage.
@@ -99,6 +105,8 @@ def main() -> int:
         Api(Workspace(options.current), hidden=True),
     )
     breaks = comparison.run(options.crates)
+    locks = ((folder / "Cargo.lock").read_text() for folder in (options.released, options.current))
+    breaks += libraries.changed(comparison.library_users, *locks)
     for line in breaks:
         print(line)
     print(f"{len(comparison.pairs)} items, {len(breaks)} breaking changes", file=sys.stderr)

@@ -6,6 +6,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
+import libraries
 from compare import Comparison
 from rustdoc import Workspace
 from signatures import Api
@@ -48,6 +49,14 @@ def document(sources: list[str]) -> Workspace:
         return Workspace(Path(folder))
 
 
+def lock(direct: str, *others: str) -> str:
+    """Returns a lock file with these versions of `a-b`. The workspace depends on the first."""
+    dependency = f"a-b {direct}" if others else "a-b"
+    own = f'[[package]]\nname = "own"\nversion = "1.0.0"\ndependencies = ["{dependency}"]\n'
+    package = '[[package]]\nname = "a-b"\nversion = "{}"\nsource = "registry"\n'
+    return own + "".join(map(package.format, (direct, *others)))
+
+
 class ComparisonTest(unittest.TestCase):
     def test_reports_exactly_the_breaking_changes(self) -> None:
         cases = BREAKING + COMPATIBLE
@@ -58,6 +67,23 @@ class ComparisonTest(unittest.TestCase):
             with self.subTest(case):
                 found = [line for line in breaks if line.startswith(f"cases::case{number}::")]
                 self.assertEqual(bool(found), case in BREAKING, found)
+
+    def test_collects_crates_of_signatures(self) -> None:
+        api = Api(document(["pub fn f(a: std::fs::File) {}"]), hidden=False)
+        comparison = Comparison(api, api)
+        comparison.run(["cases"])
+        self.assertEqual(comparison.library_users, {"std": "cases::case0::f"})
+
+    def test_reports_incompatible_library_versions(self) -> None:
+        for old, new, is_break in [
+            (lock("1.2.0"), lock("1.3.0"), False),
+            (lock("1.2.0"), lock("2.0.0"), True),
+            (lock("0.31.3"), lock("0.32.0"), True),
+            (lock("0.31.3"), lock("0.31.4", "0.32.0"), False),
+            (lock("0.31.3"), lock("0.32.0", "0.31.4"), True),
+        ]:
+            with self.subTest(new):
+                self.assertEqual(bool(libraries.changed({"a_b": "f", "std": "g"}, old, new)), is_break)
 
 
 if __name__ == "__main__":
