@@ -9,22 +9,18 @@ import { promisify } from "node:util";
 
 test("a partition delays the answer until it is healed", async (t) => {
   const lab = await startLab(t, "lab.yaml");
-  const socket = connect(await lab.port("app", "db", 6379), "127.0.0.1");
+  await using socket = connect(await lab.port("app", "db", 6379), "127.0.0.1");
   const read = (ms) => once(socket, "data", { signal: AbortSignal.timeout(ms) });
-  try {
-    const begin = performance.now();
-    socket.write("PING\r\n");
-    await read(30_000);
-    assert.ok(performance.now() - begin >= 80);
+  const begin = performance.now();
+  socket.write("PING\r\n");
+  await read(30_000);
+  assert.ok(performance.now() - begin >= 80);
 
-    await lab.call("partition", "app", "db");
-    socket.write("PING\r\n");
-    await assert.rejects(read(1000), { name: "AbortError" });
-    const [answer] = await Promise.all([read(30_000), lab.call("heal")]);
-    assert.equal(String(answer), "+PONG\r\n");
-  } finally {
-    socket.destroy();
-  }
+  await lab.call("partition", "app", "db");
+  socket.write("PING\r\n");
+  await assert.rejects(read(1000), { name: "AbortError" });
+  const [answer] = await Promise.all([read(30_000), lab.call("heal")]);
+  assert.equal(String(answer), "+PONG\r\n");
 });
 
 /** Starts a lab that ends with the test, and fails the test if delays were missing. */
