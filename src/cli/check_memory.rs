@@ -34,7 +34,7 @@ impl CheckMemory {
         let memory = RunMemory::open("report", &subject, OVERLAP_TIMEOUT);
         let memory = memory.inspect_err(warn_of_repetition).ok();
         Self {
-            state: memory.as_ref().map(RunMemory::read).unwrap_or_default(),
+            state: memory.as_ref().map_or_default(RunMemory::read),
             memory,
         }
     }

@@ -78,9 +78,7 @@ fn announce(
             json!({ "lab": name, "from": from, "ports": ports }),
         ) + "\n"
     })? {
-        let path = from
-            .map(|from| format!(", connecting from {from}"))
-            .unwrap_or_default();
+        let path = from.map_or_default(|from| format!(", connecting from {from}"));
         for PortForward { listen, node, port } in forwards {
             writeln!(out, "forwarding {listen} to port {port} of {node}{path}")?;
         }

@@ -92,13 +92,14 @@ mod tests {
 
     fn printed(name: Option<&str>, json: bool) -> anyhow::Result<String> {
         let mut out = Vec::new();
-        run(
+        let code = run(
             &PoliciesArgs {
                 name: name.map(str::to_owned),
                 json: JsonOutputArgs::printed(json),
             },
             &mut out,
         )?;
+        assert_eq!(code, ExitCode::SUCCESS);
         Ok(String::from_utf8(out)?)
     }
 

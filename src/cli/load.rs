@@ -314,7 +314,7 @@ fn mix(args: &LoadArgs) -> anyhow::Result<Option<RequestMix>> {
 
 fn source(args: &LoadArgs, mix: Option<&RequestMix>) -> anyhow::Result<RequestSource> {
     if let Some(path) = &args.trace {
-        let kinds = mix.map(RequestMix::names).unwrap_or_default();
+        let kinds = mix.map_or_default(RequestMix::names);
         let parsed = RequestTrace::parse(&table_text(path)?, &kinds);
         let source = RequestSource::Traced(
             parsed.with_context(|| format!("cannot read {}", path.display()))?,

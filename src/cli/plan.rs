@@ -193,7 +193,7 @@ pub(super) fn load(path: &Path, settings: &PlanOverrideArgs) -> anyhow::Result<P
     };
     let resumed = settings.resumed_run();
     let run = resumed.or(path.ends_with("plan.yaml").then_some(folder));
-    let draws = run.map(RunDirectory::draw_default).unwrap_or_default();
+    let draws = run.map_or_default(RunDirectory::draw_default);
     let mut overrides = settings.all();
     if kept.is_some() && path.ends_with("plan.yaml") {
         let recorded: Vec<PlanOverride> = RunDirectory::recorded_settings(folder)?
@@ -216,8 +216,7 @@ pub(super) fn load_example(
 ) -> anyhow::Result<Plan> {
     let draws = settings
         .resumed_run()
-        .map(RunDirectory::draw_default)
-        .unwrap_or_default();
+        .map_or_default(RunDirectory::draw_default);
     let path = example.plan_path();
     let loaded = Plan::load_drawing(draws, &path, &settings.all(), |file| {
         match example.text(file) {

@@ -44,7 +44,7 @@ struct Refresh {
 pub(super) fn run(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let memory = RunMemory::open("refresh", &args.target.key(), OVERLAP_TIMEOUT);
     let memory = memory.inspect_err(warn_of_repetition).ok();
-    let mut state: RefreshState = memory.as_ref().map(RunMemory::read).unwrap_or_default();
+    let mut state: RefreshState = memory.as_ref().map_or_default(RunMemory::read);
     // Cron mails all output, whereas a person needs the whole state.
     let is_watched = io::stdout().is_terminal() || output::is_verbose();
     if !is_watched {

@@ -207,10 +207,7 @@ fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         args.duration
             .change(&args.target, &mut testbed, changes, &regions, command)?;
     let changes = outcome.changes(testbed.scope());
-    let set_links = outcome
-        .topologies()
-        .map(LinkOverride::between)
-        .unwrap_or_default();
+    let set_links = outcome.topologies().map_or_default(LinkOverride::between);
     let is_unshared = outcome
         .topologies()
         .is_some_and(|[_, now]| !now.is_shared());

@@ -345,7 +345,7 @@ fn completes_commands_policies_and_plans() {
     ] {
         assert_eq!(candidates(folder.path(), line), [expected], "{line}");
     }
-    assert!(candidates(folder.path(), "longhaul run no").is_empty());
+    assert_eq!(candidates(folder.path(), "longhaul run no"), [""; 0]);
     assert!(
         candidates(folder.path(), "longhaul lab down ")
             .iter()

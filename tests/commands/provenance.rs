@@ -290,7 +290,7 @@ fn merge_is_repeated_after_a_crash() {
     assert_has(&retry().unwrap_err().to_string(), "is not a run");
     write(folder, "whole/.longhaul-starting", "", 0o644);
     write(folder, "whole/.longhaul-1.part", "{", 0o600);
-    assert!(retry().unwrap().missing.is_empty());
+    assert_eq!(retry().unwrap().missing, []);
 }
 
 #[test]

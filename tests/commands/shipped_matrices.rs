@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 
 use clap::Parser;
 use longhaul::cli::matrix::{MatrixArgs, run};
@@ -45,7 +46,7 @@ fn delay(matrix: &DelayMatrix, from: &str, to: &str) -> Delay {
 fn output(arguments: &[&str]) -> String {
     let args = Command::parse_from([&["matrix"], arguments].concat()).args;
     let mut out = Vec::new();
-    run(args, &mut out).unwrap();
+    assert_eq!(run(args, &mut out).unwrap(), ExitCode::SUCCESS);
     String::from_utf8(out).unwrap()
 }
 

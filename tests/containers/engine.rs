@@ -266,7 +266,7 @@ impl Engine {
     pub(super) fn kill_workers(&self) {
         let mut workers = left_behind(&self.namespaces[1..]);
         workers.retain(|(_, name)| name == "lh-worker");
-        assert!(!workers.is_empty());
+        assert_ne!(workers, []);
         for (pid, _) in workers {
             kill(pid, Signal::SIGKILL).unwrap();
         }

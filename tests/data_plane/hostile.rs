@@ -175,7 +175,7 @@ fn rejects_oversized_request_heads() {
         );
     }
     assert_eq!(statuses(proxy.address(), many.as_bytes()), [431]);
-    assert!(origin.heads().is_empty());
+    assert_eq!(origin.heads(), [""; 0]);
     assert_eq!(get(proxy.address()).status, 200);
 }
 
@@ -319,7 +319,7 @@ fn refuses_tunnels_and_upgrades() {
         ),
         [501]
     );
-    assert!(origin.heads().is_empty());
+    assert_eq!(origin.heads(), [""; 0]);
     let h2c = "GET / HTTP/1.1\r\nHost: h\r\nConnection: Upgrade, HTTP2-Settings, close\r\nUpgrade: h2c\r\nHTTP2-Settings: AA\r\n\r\n";
     assert_eq!(statuses(proxy.address(), h2c.as_bytes()), [200]);
     let seen = origin.heads().concat().to_lowercase();

@@ -125,7 +125,7 @@ fn printed_end_is_the_earliest() {
         site.fixture.shut_down(2);
         site.fixture.boot(2);
 
-        let latest = SystemTime::now() + Duration::from_secs(20 * 60);
+        let latest = SystemTime::now() + Duration::from_mins(20);
         for command in [
             "apply net.csv --for 10m --hosts h1,h2,h3",
             &format!("{REFRESH} -v"),

@@ -29,7 +29,7 @@ impl Reader {
             .enumerate()
             .filter_map(|(index, line)| Some((index + 1, line.strip_prefix("$ ")?)))
             .collect();
-        for pair in parts.chunks_exact(2) {
+        for pair in parts.as_chunks::<2>().0 {
             let (language, code) = pair[1].split_once('\n').unwrap();
             if language == "console" {
                 continue;

@@ -1,11 +1,14 @@
 name: Set up
-description: Installs Rust and micromamba, and allows user namespaces
+description: Installs Rust, Node.js and micromamba, and allows user namespaces
 
 runs:
   using: composite
   steps:
-    - run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt && rustup default 1.95
+    - run: rustup toolchain install 1.100 --profile minimal --component clippy,rustfmt && rustup default 1.100
       shell: bash
+    - uses: actions/setup-node@v4
+      with:
+        node-version: 26
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

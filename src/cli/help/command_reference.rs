@@ -38,9 +38,8 @@ impl Entry {
         let syntax = arg.to_string();
         let short = arg
             .get_short()
-            .map(|short| format!("`-{short}`/"))
-            .unwrap_or_default();
-        let mut help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+            .map_or_default(|short| format!("`-{short}`/"));
+        let mut help = arg.get_help().map_or_default(ToString::to_string);
         if arg.get_action().takes_values() {
             let values: Vec<_> = arg
                 .get_possible_values()
@@ -127,10 +126,7 @@ fn collect(
         .map(Entry::new)
         .collect();
     if !command.has_subcommands() || !entries.is_empty() {
-        let about = command
-            .get_about()
-            .map(ToString::to_string)
-            .unwrap_or_default();
+        let about = command.get_about().map_or_default(ToString::to_string);
         sections.push(CommandSection {
             group,
             name: name.clone(),

@@ -167,7 +167,7 @@ impl<'a> Invocation<'a> {
 }
 
 fn context(error: &clap::Error, kind: ContextKind) -> String {
-    error.get(kind).map(ToString::to_string).unwrap_or_default()
+    error.get(kind).map_or_default(ToString::to_string)
 }
 
 /// Keeps the suggestions that `typed` misspells, shortens or extends, and returns `true` if there

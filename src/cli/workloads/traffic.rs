@@ -123,8 +123,7 @@ fn table(traffic: &TrafficGraph, locations: &WorkloadLocations) -> String {
             let mark = edge
                 .least_calls()
                 .filter(|_| edge.is_estimate())
-                .map(|least| format!("~{least:.0}–"))
-                .unwrap_or_default();
+                .map_or_default(|least| format!("~{least:.0}–"));
             let mean = edge
                 .milliseconds
                 .zip(edge.calls.filter(|calls| *calls > 0.0));

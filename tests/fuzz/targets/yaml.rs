@@ -85,7 +85,7 @@ pub(crate) fn selector(bytes: &[u8]) {
     match text.parse::<TrafficSelector>() {
         Err(error) => claims::message(&error),
         Ok(selector) => {
-            assert!(!selector.services.is_empty());
+            assert_ne!(selector.services, []);
             assert_eq!(
                 selector.to_string().parse::<TrafficSelector>().unwrap(),
                 selector

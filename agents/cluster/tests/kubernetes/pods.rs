@@ -45,7 +45,7 @@ fn geths() -> impl Iterator<Item = Value> {
         let region = NAMES[number % 4];
         let is_by_node = region == "sa-east";
         let node = if is_by_node { 3 } else { 1 + number % 2 };
-        let label = Some(region).filter(|_| !is_by_node);
+        let label = (!is_by_node).then_some(region);
         pod(&format!("geth-{number}"), node, label)
     })
 }

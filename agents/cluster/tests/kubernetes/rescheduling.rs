@@ -33,7 +33,7 @@ fn call_store(cluster: &Cluster, node: &str, is_persistent: bool) -> usize {
                 .unwrap_or_else(|| TcpStream::connect((SERVICES[2].1, PORT)).unwrap());
             stream.write_all(request.as_bytes()).unwrap();
             received += stream.read(&mut [0; 1_000]).unwrap();
-            kept = Some(stream).filter(|_| is_persistent);
+            kept = is_persistent.then_some(stream);
         }
         received
     });

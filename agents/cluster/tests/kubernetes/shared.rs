@@ -62,7 +62,7 @@ fn connect_ms(cluster: &Cluster, to: &str) -> f64 {
                 &format!("time busybox nc -w 2 {to} -e busybox true"),
             );
             let seconds = output.split_once("real\t0m ")?.1.split('s').next()?;
-            Some(seconds.parse::<f64>().ok()? * 1000.0).filter(|_| !output.contains("nc:"))
+            (!output.contains("nc:")).then_some(seconds.parse::<f64>().ok()? * 1000.0)
         })
         .fold(f64::INFINITY, f64::min)
 }

@@ -125,7 +125,7 @@ fn run_round(node: &Node, victims: &[usize], rng: &mut Rng, what: &str) -> Durat
     }
     let (code, stderr) = session.end();
     let expected =
-        Some(if victims.contains(&KEEPER) { 2 } else { 0 }).filter(|_| !victims.contains(&FRONT));
+        (!victims.contains(&FRONT)).then_some(if victims.contains(&KEEPER) { 2 } else { 0 });
     assert_eq!(code, expected, "{what}: {stderr}");
     eventually(what, || {
         ROLES.iter().all(|name| node.processes(name).is_empty())

@@ -23,7 +23,10 @@ fn delays_persist_while_lease_is_renewed() {
     while Instant::now() < end {
         session.write_line(ALIVE);
         // Waiting for the response limits the speed of this loop.
-        assert!(session.ask(&json!("status"))["status"]["differences"] == json!([]));
+        assert_eq!(
+            session.ask(&json!("status"))["status"]["differences"],
+            json!([])
+        );
         assert_eq!(node.foreign_state(), others);
     }
     assert!(node.ping().unwrap() >= 40.0);

@@ -370,7 +370,7 @@ mod tests {
 
     #[test]
     fn udp_service_with_differing_backend_delays_is_reported() {
-        assert!(routed(&[3, 4], "UDP").1.is_empty());
+        assert_eq!(routed(&[3, 4], "UDP").1, [""; 0]);
         assert!(routed(&[2, 3], "UDP").1[0].contains("service `web`"));
     }
 }

@@ -27,7 +27,7 @@ const PROOF: Duration = Duration::from_secs(8);
 const TRIALS: u32 = 3;
 /// Initial interval between tests with the delays off, while the API server is down. It doubles
 /// after each test.
-const NEXT_TRIAL: Duration = Duration::from_secs(5 * 60);
+const NEXT_TRIAL: Duration = Duration::from_mins(5);
 
 /// State machine that tracks contact with the API server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -67,7 +67,7 @@ pub(crate) fn end(expires: Option<&str>, permanent: bool) -> Result<Option<Syste
 
 /// Parses an RFC 3339 timestamp in any time zone.
 pub fn instant(text: &str) -> Option<SystemTime> {
-    text.parse::<jiff::Timestamp>().ok().map(SystemTime::from)
+    text.parse::<jiff::Timestamp>().ok()?.try_into().ok()
 }
 
 /// Sets the `expires` or `duration` field of an object's spec.

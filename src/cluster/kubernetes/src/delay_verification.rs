@@ -155,7 +155,7 @@ mod tests {
             .map(|peer| format!("{} {}", peer.address, peer.delay))
             .collect();
         assert_eq!(found, ["10.0.0.5 7ms", "10.0.0.2 5ms", "10.0.0.4 2ms"]);
-        assert!(peers(&Row::default()).is_empty());
+        assert_eq!(peers(&Row::default()), []);
     }
 
     #[test]

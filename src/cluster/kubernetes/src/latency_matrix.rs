@@ -134,7 +134,7 @@ fn is_lost(object: &LatenciesObject, all: &[&LatenciesObject]) -> bool {
 /// Returns the age up to which the result of an agent of any version may be current. Agents before
 /// 0.6.0 rewrite an unchanged status only every half hour.
 pub(crate) fn max_age(interval: Duration) -> Duration {
-    (interval * STALE_INTERVALS).max(Duration::from_secs(45 * 60))
+    (interval * STALE_INTERVALS).max(Duration::from_mins(45))
 }
 
 fn rounds_of(object: &LatenciesObject) -> Vec<PathRtt> {

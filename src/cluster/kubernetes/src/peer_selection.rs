@@ -120,7 +120,7 @@ mod tests {
         assert_eq!(peer_list("a"), "b 10.244.0.9, c 10.244.0.3");
         assert_eq!(peer_list("b"), "a 10.244.0.1, c 10.244.0.3");
         assert_eq!(peers.len(), 3);
-        assert!(peers_of(&[agent("a", 1)], 0)["a"].is_empty());
+        assert_eq!(peers_of(&[agent("a", 1)], 0)["a"], []);
     }
 
     #[test]

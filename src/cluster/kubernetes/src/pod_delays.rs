@@ -176,7 +176,7 @@ impl RegionPath {
             jitter: None,
             loss: None,
             rate: None,
-            impairment: Some(impairment).filter(|_| !is_plain),
+            impairment: (!is_plain).then_some(impairment),
         }
     }
 
@@ -296,7 +296,7 @@ mod tests {
             [impairment_to(&row, 2), impairment_to(&row, 3)],
             ["1ms", "40ms loss 1%"]
         );
-        assert!(delays.row(&pods, 2).paths.is_empty());
+        assert_eq!(delays.row(&pods, 2).paths, []);
         assert!(delays.knows("washington-dc") && !delays.knows("mars"));
     }
 

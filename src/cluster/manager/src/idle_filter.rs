@@ -74,7 +74,7 @@ mod tests {
             filter.take_settled(Moment::START + SETTLE_TIME),
             Some(no_leader(4_999))
         );
-        assert!(filter.pass(no_leader(5_000)).is_empty());
+        assert_eq!(filter.pass(no_leader(5_000)), []);
         let gone = record(NamedEvent::Gone {
             domain: "b".to_owned(),
         });

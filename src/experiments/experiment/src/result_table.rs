@@ -89,8 +89,7 @@ impl ResultTable {
         }
         writer
             .into_inner()
-            .map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
-            .unwrap_or_default()
+            .map_or_default(|bytes| String::from_utf8_lossy(&bytes).into_owned())
     }
 }
 

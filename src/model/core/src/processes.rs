@@ -87,7 +87,7 @@ mod tests {
     fn finds_all_descendants() {
         let pairs = [(2, 1), (7, 5), (5, 2), (6, 2), (9, 3), (3, 1)];
         assert_eq!(descendants_of(2, &pairs), [5, 6, 7]);
-        assert!(descendants_of(9, &pairs).is_empty());
+        assert_eq!(descendants_of(9, &pairs), [] as [i32; 0]);
     }
 
     #[test]

@@ -407,7 +407,7 @@ mod tests {
         };
         let turned = parse("x", text.as_bytes(), given).unwrap();
         assert_eq!(turned.delay(0, 1), Delay::from_millis(100));
-        assert!(turned.remarks().is_empty());
+        assert_eq!(turned.remarks(), [""; 0]);
     }
 
     #[test]

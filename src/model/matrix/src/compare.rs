@@ -144,7 +144,7 @@ mod tests {
         assert_eq!(beyond.len(), 1);
         assert_eq!((beyond[0].from, beyond[0].to), (0, 1));
         assert_eq!(beyond[0].difference(), Deviation::from_nanos(4_000_000));
-        assert!(difference.beyond(Span::from_millis(4)).is_empty());
+        assert_eq!(difference.beyond(Span::from_millis(4)), []);
     }
 
     #[test]

@@ -329,8 +329,7 @@ impl Impairment {
         };
         let (reorder, gap) = self
             .reorder
-            .map(|reorder| (reorder.share.in_kernel(), reorder.gap))
-            .unwrap_or_default();
+            .map_or_default(|reorder| (reorder.share.in_kernel(), reorder.gap));
         NetemOptions {
             delay: self.delay,
             jitter: self.jitter.span,

@@ -431,8 +431,7 @@ fn unit_after_in(words: &[String], text: &str) -> Option<DeclaredUnit> {
             let rest = words.get(start..).filter(|rest| !rest.is_empty())?;
             let before = words
                 .get(start.wrapping_sub(2))
-                .map(|word| word.to_lowercase())
-                .unwrap_or_default();
+                .map_or_default(|word| word.to_lowercase());
             let mentions_values = header_keywords::is_of_values(&before)
                 || header_keywords::find(&before) == Some(ColumnMeaning::Stress);
             let next = parse_unit(&rest[0], text)

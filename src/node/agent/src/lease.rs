@@ -8,7 +8,7 @@ use std::time::Duration;
 pub type LeaseTime = Duration;
 
 /// Maximum time that delays may outlive their session: one year.
-const MAX_DETACH: Duration = Duration::from_secs(366 * 24 * 3600);
+const MAX_DETACH: Duration = Duration::from_hours(366 * 24);
 
 /// The leases of one node.
 ///
@@ -181,11 +181,11 @@ mod tests {
         );
         leases.renew(1, at(103));
         leases.renew(7, at(103));
-        assert!(leases.expired(at(103)).is_empty());
+        assert_eq!(leases.expired(at(103)), [] as [u64; 0]);
         assert_eq!(leases.expired(at(104)), [2]);
         leases.leave(2, at(104));
         assert!(leases.wanted(at(112)));
-        assert!(leases.expired(at(112)).is_empty());
+        assert_eq!(leases.expired(at(112)), [] as [u64; 0]);
         assert_eq!(leases.expired(at(113)), [1]);
         leases.leave(1, at(113));
         assert!(!leases.wanted(at(113)));

@@ -391,8 +391,7 @@ fn id_from_prefix(line: &[u8]) -> u64 {
 /// other.
 fn boot() -> String {
     std::fs::read_to_string("/proc/sys/kernel/random/boot_id")
-        .map(|id| id.trim().to_owned())
-        .unwrap_or_default()
+        .map_or_default(|id| id.trim().to_owned())
 }
 
 fn hello(version: &str, node: &mut dyn NodeControl) -> Result<Response, RequestFailure> {

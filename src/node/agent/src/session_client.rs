@@ -264,7 +264,7 @@ mod tests {
     #[test]
     fn tracks_requests_split_across_reads() {
         let mut pending = PendingRequests::default();
-        assert!(pending.record(br#"{"id":1,"req"#).is_empty());
+        assert_eq!(pending.record(br#"{"id":1,"req"#), [] as [Vec<u8>; 0]);
         let lines = pending.record(b"uest\":\"ready\"}\n{\"alive\":true}\n{\"id\":2,");
         assert_eq!(lines.len(), 2);
         assert_eq!(pending.ids, BTreeSet::from([1]));

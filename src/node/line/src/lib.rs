@@ -285,7 +285,7 @@ impl DelayLine {
         link: Option<AccessLink>,
         by_sender: &BTreeMap<PacketSelector, Impairment>,
     ) -> Result<(), LineError> {
-        let mut paths = link.map(PathTable::downlink).unwrap_or_default();
+        let mut paths = link.map_or_default(PathTable::downlink);
         paths.extend(
             by_sender
                 .iter()
@@ -403,10 +403,7 @@ impl DelayLine {
                 }
                 Ok(counters)
             }
-            (None, own) => Ok(own
-                .as_ref()
-                .map(|own| own.handle.counters())
-                .unwrap_or_default()),
+            (None, own) => Ok(own.as_ref().map_or_default(|own| own.handle.counters())),
         }
     }
 }

@@ -52,7 +52,7 @@ impl OfflineDelayLine {
     /// Makes this the line of a receiver with the given downlink.
     pub fn set_downlink(&mut self, now: Span, link: Option<AccessLink>) {
         self.preprocessor.is_downlink = true;
-        let paths = link.map(PathTable::downlink).unwrap_or_default();
+        let paths = link.map_or_default(PathTable::downlink);
         self.schedule.replace(PathTable::new(&paths), moment(now));
     }
 

@@ -123,7 +123,7 @@ fn changes_delays_in_place(fixture: &mut ContractFixture<'_>) {
     let before = fixture.tc.current().unwrap();
     fixture.impair(&two_hosts(11, 26));
     let changes = diff(&before, &fixture.tc.current().unwrap());
-    assert!(!changes.is_empty());
+    assert_ne!(changes, []);
     for operation in changes {
         let in_place = matches!(
             operation,

@@ -407,6 +407,6 @@ mod tests {
         duplicates: 0 % of 2,000 probes, 95 % interval 3.91–5.84 %, intended 5 %: OUTSIDE
         jitter on 1 path: 1 at least as large as intended
         "#);
-        assert!(beyond_lines(&ImpairmentCheck::default()).is_empty());
+        assert_eq!(beyond_lines(&ImpairmentCheck::default()), [""; 0]);
     }
 }

@@ -157,8 +157,7 @@ impl CellPainter<'_> {
         let cells = self.row(row).enumerate().map(|(column, cell)| {
             let upper = self
                 .background(cell)
-                .map(|colour| self.code(38, colour))
-                .unwrap_or_default();
+                .map_or_default(|colour| self.code(38, colour));
             let below = (row + 1 < self.count).then(|| self.map.cell(row + 1, column, self.block));
             let lower = below
                 .and_then(|cell| self.background(cell))

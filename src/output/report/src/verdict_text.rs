@@ -422,9 +422,9 @@ mod tests {
     #[test]
     fn lists_each_failure_cause_with_path_count() {
         let (_, _, mut comparison) = three_nodes();
-        for index in 0..2 {
-            comparison.paths[index].verdict = Verdict::NotMeasured;
-            comparison.paths[index].cause = Some(VerdictReason::ProbesLate);
+        for path in &mut comparison.paths[..2] {
+            path.verdict = Verdict::NotMeasured;
+            path.cause = Some(VerdictReason::ProbesLate);
         }
         comparison.latest = Span::from_micros(1_807_400);
         assert_eq!(

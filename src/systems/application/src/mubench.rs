@@ -378,10 +378,10 @@ mod tests {
     fn random_calls_are_weighted_by_probability() {
         let drawn = read(&MODEL.replace("\"seq_len\": 2", "\"seq_len\": 1")).unwrap();
         assert_eq!(edges(&drawn)[2..], [(1, 2, 1500), (1, 3, 500)]);
-        assert!(drawn.requests.is_empty());
+        assert_eq!(drawn.requests, []);
         let seldom = read(&MODEL.replace("{\"db\": 1}", "{\"db\": 0.1}")).unwrap();
         assert_eq!(edges(&seldom)[1], (0, 2, 300));
-        assert!(seldom.requests.is_empty());
+        assert_eq!(seldom.requests, []);
     }
 
     #[test]

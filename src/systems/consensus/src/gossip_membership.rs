@@ -60,34 +60,48 @@ pub(crate) struct LocalIdentity {
     pub(crate) life: u64,
 }
 
+/// An error from [`DomainCheckingCodec`].
+#[derive(Debug, thiserror::Error)]
+enum CodecError {
+    #[error(transparent)]
+    Postcard(<PostcardCodec as Codec<GossipIdentity>>::Error),
+    #[error("unknown domain {0}")]
+    UnknownDomain(usize),
+}
+
 /// A postcard codec that rejects peers of unknown domains.
 struct DomainCheckingCodec {
     domains: usize,
 }
 
 impl DomainCheckingCodec {
-    fn check(&self, peer: &GossipIdentity) -> Result<(), postcard::Error> {
-        if usize::from(peer.domain) < self.domains {
+    fn check(&self, peer: &GossipIdentity) -> Result<(), CodecError> {
+        let domain = usize::from(peer.domain);
+        if domain < self.domains {
             Ok(())
         } else {
-            Err(postcard::Error::SerdeDeCustom)
+            Err(CodecError::UnknownDomain(domain))
         }
     }
 }
 
 impl Codec<GossipIdentity> for DomainCheckingCodec {
-    type Error = postcard::Error;
+    type Error = CodecError;
 
     fn encode_header(
         &mut self,
         header: &Header<GossipIdentity>,
         into: impl BufMut,
     ) -> Result<(), Self::Error> {
-        PostcardCodec.encode_header(header, into)
+        PostcardCodec
+            .encode_header(header, into)
+            .map_err(CodecError::Postcard)
     }
 
     fn decode_header(&mut self, from: impl Buf) -> Result<Header<GossipIdentity>, Self::Error> {
-        let header: Header<GossipIdentity> = PostcardCodec.decode_header(from)?;
+        let header: Header<GossipIdentity> = PostcardCodec
+            .decode_header(from)
+            .map_err(CodecError::Postcard)?;
         self.check(&header.src)?;
         Ok(header)
     }
@@ -97,14 +111,18 @@ impl Codec<GossipIdentity> for DomainCheckingCodec {
         member: &foca::Member<GossipIdentity>,
         into: impl BufMut,
     ) -> Result<(), Self::Error> {
-        PostcardCodec.encode_member(member, into)
+        PostcardCodec
+            .encode_member(member, into)
+            .map_err(CodecError::Postcard)
     }
 
     fn decode_member(
         &mut self,
         from: impl Buf,
     ) -> Result<foca::Member<GossipIdentity>, Self::Error> {
-        let member: foca::Member<GossipIdentity> = PostcardCodec.decode_member(from)?;
+        let member: foca::Member<GossipIdentity> = PostcardCodec
+            .decode_member(from)
+            .map_err(CodecError::Postcard)?;
         self.check(member.id())?;
         Ok(member)
     }

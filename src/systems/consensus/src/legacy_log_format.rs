@@ -46,7 +46,7 @@ pub(crate) fn numbered(domains: &DomainModel, data: &[u8]) -> Vec<u8> {
         from: 0,
         to: 0,
     };
-    postcard::to_allocvec(&named.migration(domains).unwrap_or(nothing)).unwrap_or_default()
+    postcard::to_vec(&named.migration(domains).unwrap_or(nothing)).unwrap_or_default()
 }
 
 /// Rewrites the log entries in a version 1 record to use names, and returns their migrations.

@@ -123,7 +123,7 @@ pub(crate) fn write(packet: &ManagerPacket, version: u8, domains: &DomainModel) 
 
 fn framed(head: &[u8], packet: &impl Serialize, tail: &[u8]) -> Vec<u8> {
     // Serializing numbers and strings cannot fail.
-    let body = postcard::to_allocvec(packet).unwrap_or_default();
+    let body = postcard::to_vec(packet).unwrap_or_default();
     [head, &body, tail].concat()
 }
 
@@ -348,7 +348,10 @@ mod tests {
         });
         let sent = write(&ManagerPacket::Raft(snapshot.clone()), LATEST, &domains);
         assert!(sent.len() > 40 && sent.iter().all(|datagram| datagram.len() < 1_300));
-        assert!(write(&ManagerPacket::Raft(snapshot.clone()), FIRST, &domains).is_empty());
+        assert_eq!(
+            write(&ManagerPacket::Raft(snapshot.clone()), FIRST, &domains),
+            [] as [Vec<u8>; 0]
+        );
         let mut assemblers = SnapshotAssembler::default();
         let mut add = |bytes: &Vec<u8>| match read(bytes, &domains) {
             Ok((ManagerPacket::Part(chunk), _)) => assemblers.add(chunk),

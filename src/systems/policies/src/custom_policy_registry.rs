@@ -36,7 +36,7 @@ mod tests {
         assert_eq!(registry.all(), [&1, &2]);
         assert_eq!(registry.add(vec![&3]), Err(RegistrationError));
         let late = CustomPolicyRegistry::new();
-        assert!(late.all().is_empty());
+        assert_eq!(late.all(), [&0; 0]);
         assert_eq!(late.add(vec![&3]), Err(RegistrationError));
     }
 }

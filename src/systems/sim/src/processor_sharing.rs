@@ -114,7 +114,7 @@ mod tests {
         // has 2 ms left.
         server.take(ms(4), 2, Span::from_millis(8));
         assert_eq!(server.next(), Some(ms(16)));
-        assert!(server.done(ms(15)).is_empty());
+        assert_eq!(server.done(ms(15)), [] as [u64; 0]);
         assert_eq!(server.done(ms(16)), [1]);
         assert_eq!(server.next(), Some(ms(18)));
         assert_eq!(server.done(ms(30)), [2]);

@@ -321,7 +321,7 @@ mod tests {
         assert_eq!(full.progress.switches.len(), 100);
         assert_eq!(full.progress.stamps[0].len(), 100);
         let bounded = track(&timeline, false);
-        assert!(bounded.progress.switches.is_empty());
+        assert_eq!(bounded.progress.switches, []);
         assert_eq!(bounded.progress.stamps[0].len(), 1);
         assert!(bounded.failed());
         assert!(bounded.messages(false)[0].text.starts_with("100 switches"));

@@ -207,7 +207,7 @@ fn read(mut answer: Value) -> Result<Handshake, String> {
     if let Some(failure) = failure(&answer) {
         return Err(failure.message);
     }
-    let hello = answer.get_mut("hello").map(Value::take).unwrap_or_default();
+    let hello = answer.get_mut("hello").map_or_default(Value::take);
     let version = hello
         .get("version")
         .and_then(Value::as_str)

@@ -144,7 +144,7 @@ mod tests {
         let routes = "Iface Destination Gateway\neth0 00000000 FE00590A\neth1 0001590A 00000000\n";
         let arp = "IP address HW type Flags\n10.89.0.254 0x1 0x2\n10.89.1.1 0x1 0x2\n10.89.1.7 0x1 0x2\n10.89.1.8 0x1 0x0\n";
         assert_eq!(peers(arp, routes), [Ipv4Addr::new(10, 89, 1, 7)]);
-        assert!(peers(arp, "").is_empty());
+        assert_eq!(peers(arp, ""), [] as [IpAddr; 0]);
     }
 
     #[test]

@@ -146,7 +146,7 @@ mod tests {
                 pid: Some(pid),
                 ..Container::default()
             };
-            assert!(runs.take_missed_runs(&[container]).is_empty());
+            assert_eq!(runs.take_missed_runs(&[container]), [""; 0]);
             assert_eq!(runs.settled.len(), 1);
         }
         note(&mut runs, started);

@@ -138,7 +138,7 @@ fn joint_inventory(listed: &[ListedContainer]) -> Inventory {
         .collect();
     let bytes = positions
         .keys()
-        .flat_map(|name| name.as_str().bytes().chain([b',']));
+        .flat_map(|name| name.as_str().bytes().chain(*b","));
     let hosts = listed
         .iter()
         .enumerate()

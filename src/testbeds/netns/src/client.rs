@@ -205,7 +205,7 @@ impl Lab {
         let found = longhaul_testbed::port::node_matching::find(nodes, node);
         found.ok_or_else(|| {
             let hint = lookup::suggest(node, nodes.iter().map(|known| known.name.as_str()));
-            let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();
+            let hint = hint.map_or_default(|hint| format!("; {hint}"));
             let nodes = name_list(nodes);
             format!("lab `{name}` has no node `{node}`; its nodes are {nodes}{hint}").into()
         })

@@ -228,8 +228,7 @@ impl EvidenceCollector {
             crossings: self
                 .watcher
                 .as_mut()
-                .map(|watcher| watcher.crossings())
-                .unwrap_or_default(),
+                .map_or_default(|watcher| watcher.crossings()),
         }
     }
 }

@@ -281,7 +281,7 @@ impl InnerLabProcess<'_> {
             .map_err(system("cannot set the parent-death signal"))?;
         let nodes = &self.config.info.nodes;
         // The command of `wrap` may start labs like any other.
-        let marked = Some(self.folder).filter(|_| !self.config.options.is_wrapper);
+        let marked = (!self.config.options.is_wrapper).then_some(self.folder);
         let (built, lines) = log::capture(self.config.log, || {
             network::build(nodes, &self.config.options, marked)
         });

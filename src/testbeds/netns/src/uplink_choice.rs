@@ -74,8 +74,7 @@ fn listing(program: &str, arguments: &[&str]) -> String {
     let mut command = Command::new(program);
     bounded_command::output(command.args(arguments), StdinSource::Null, LISTING_TIMEOUT)
         .or_log("cannot list the firewall's rules")
-        .map(|output| String::from_utf8_lossy(&output.stdout).into_owned())
-        .unwrap_or_default()
+        .map_or_default(|output| String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

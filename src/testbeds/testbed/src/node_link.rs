@@ -13,8 +13,8 @@ use crate::node_loss::{LossKind, NodeLoss};
 
 /// The pause after a refused login doubles between these bounds. That stays below the default
 /// limits of sshd's `PerSourcePenalties` and of fail2ban.
-const MIN_REFUSAL_PAUSE: Duration = Duration::from_secs(2 * 60);
-const MAX_REFUSAL_PAUSE: Duration = Duration::from_secs(15 * 60);
+const MIN_REFUSAL_PAUSE: Duration = Duration::from_mins(2);
+const MAX_REFUSAL_PAUSE: Duration = Duration::from_mins(15);
 
 /// Time for which a node that accepts logins may still be bringing up its interfaces.
 const BOOT_TIME: Duration = Duration::from_secs(60);

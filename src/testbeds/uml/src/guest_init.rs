@@ -26,7 +26,7 @@ use longhaul_tc::netlink::{Connection, link};
 pub const COMMAND: &str = "virtual-init";
 
 /// The wall-clock time at which a job starts: 2026-01-01T00:00:00Z.
-const START_TIME: Duration = Duration::from_secs(1_767_225_600);
+const START_TIME: Duration = Duration::from_hours(490_896);
 
 /// The wall-clock time at which the kernel boots. It precedes the job's start, as programs such as
 /// `ping` interpret an uptime of 0 s as "never".

@@ -279,12 +279,12 @@ mod tests {
 
     #[test]
     fn small_queue_fails_only_if_every_full_packet_is_lost() {
-        assert!(!tested("", &[7]).dropped.is_empty());
-        assert!(tested(SMALL_QUEUE, &[7]).dropped.is_empty());
-        assert!(tested(SMALL_QUEUE, &[8, 7]).dropped.is_empty());
-        assert!(!tested(SMALL_QUEUE, &[8, 8]).dropped.is_empty());
+        assert_ne!(tested("", &[7]).dropped, []);
+        assert_eq!(tested(SMALL_QUEUE, &[7]).dropped, []);
+        assert_eq!(tested(SMALL_QUEUE, &[8, 7]).dropped, []);
+        assert_ne!(tested(SMALL_QUEUE, &[8, 8]).dropped, []);
         let lossy = format!("{SMALL_QUEUE}\ndefaults: {{loss: 10%}}");
-        assert!(!tested(&lossy, &[8; 5]).dropped.is_empty());
+        assert_ne!(tested(&lossy, &[8; 5]).dropped, []);
     }
 
     #[test]

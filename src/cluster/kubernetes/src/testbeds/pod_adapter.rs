@@ -345,12 +345,12 @@ impl TestbedAdapter for PodTestbedAdapter {
 
     fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
         if let Some(OverlappingPodDelays { object, .. }) = self.active_object()? {
-            return Ok(ValidatedPodDelays::read(&object.json)
-                .map(|mut task| {
+            return Ok(
+                ValidatedPodDelays::read(&object.json).map_or_default(|mut task| {
                     task.expire_rules(SystemTime::now());
                     task.rules
-                })
-                .unwrap_or_default());
+                }),
+            );
         }
         agent_rules(testbed)
     }

@@ -172,6 +172,6 @@ mod tests {
             ["eu us 50ms", "pod:shop/a pod:shop/c 55ms"]
         );
         assert_eq!(after(&[(["eu", "eu"], Some("3ms"))]), ["eu eu 3ms"]);
-        assert!(after(&[regions, pods, (["*", "*"], None)]).is_empty());
+        assert_eq!(after(&[regions, pods, (["*", "*"], None)]), [""; 0]);
     }
 }

@@ -83,7 +83,7 @@ fn torn_record_is_discarded() {
             records,
             ..
         } = open(&path, sync).unwrap();
-        assert!(records.is_empty());
+        assert_eq!(records, []);
         assert!(error_message(open(&path, sync)).contains("another manager is using"));
         state_file.append(&record(1, &[1])).unwrap();
         state_file.append(&record(2, &[2])).unwrap();

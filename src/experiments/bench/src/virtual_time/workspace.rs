@@ -12,7 +12,7 @@ use crate::setup::node_commands::output;
 use longhaul_core::remedy;
 use longhaul_uml::Kernel;
 
-const TIMEOUT: Duration = Duration::from_secs(30 * 60);
+const TIMEOUT: Duration = Duration::from_mins(30);
 
 pub(super) struct BenchWorkDir(TempDir);
 

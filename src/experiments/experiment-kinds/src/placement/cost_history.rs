@@ -86,7 +86,7 @@ mod tests {
             (60, 1.0, 0.5),
         ];
         assert_eq!(recorded(&all), ["0.02 9", "0.05 7"]);
-        assert!(recorded(&[(10, 5.0, 1.0)]).is_empty());
+        assert_eq!(recorded(&[(10, 5.0, 1.0)]), [""; 0]);
     }
 
     #[test]

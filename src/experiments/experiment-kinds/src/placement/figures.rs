@@ -323,7 +323,7 @@ mod tests {
     #[test]
     fn weighted_values_become_quantiles() {
         assert_eq!(quantiles(&[(0.7, 2.0), (3.0, 1.0)]), [0.7, 0.7, 3.0]);
-        assert!(quantiles(&[]).is_empty());
+        assert_eq!(quantiles(&[]), [] as [f64; 0]);
         let many = quantiles(&[(1.0, 300.0), (2.0, 100.0)]);
         assert_eq!(
             (

@@ -238,7 +238,7 @@ fn errors_have_source_locations() {
 /// so, or the report would attribute the results to the solver.
 #[test]
 fn oversized_ilp_adds_caveat() {
-    assert!(ilp_outcome(12).caveats.is_empty());
+    assert_eq!(ilp_outcome(12).caveats, [""; 0]);
     let caveats = ilp_outcome(11).caveats;
     assert!(
         matches!(caveats.as_slice(), [caveat] if caveat.starts_with("Some services were placed one by one")),

@@ -103,6 +103,6 @@ mod tests {
             let found = metrics[name];
             assert!((found / expected - 1.0).abs() < 0.01, "{name}: {found}");
         }
-        assert!(ServiceTimeHistogram::default().metrics().is_empty());
+        assert_eq!(ServiceTimeHistogram::default().metrics(), []);
     }
 }

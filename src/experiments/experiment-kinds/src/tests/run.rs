@@ -106,7 +106,7 @@ fn repeated_placement_runs_differ_only_in_timings() {
     let (directory, _) = RunDirectory::existing(first.path()).expect("a run");
     let records = directory.records().expect("readable");
     let times = records.iter().map(|record| record.metric("time"));
-    assert!(times.flatten().filter(|ms| *ms > 0.0).count() == 12);
+    assert_eq!(times.flatten().filter(|ms| *ms > 0.0).count(), 12);
 }
 
 #[test]

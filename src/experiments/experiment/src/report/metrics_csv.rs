@@ -79,14 +79,12 @@ pub(super) fn table(results: &RunResults) -> ResultTable {
             point
                 .topologies
                 .get(record.topology)
-                .map(|topology| topology.name.clone())
-                .unwrap_or_default(),
+                .map_or_default(|topology| topology.name.clone()),
             record.repetition.to_string(),
             point
                 .strategies
                 .get(record.strategy)
-                .map(|strategy| strategy.name.clone())
-                .unwrap_or_default(),
+                .map_or_default(|strategy| strategy.name.clone()),
         ];
         for (name, value) in &record.metrics {
             let metric = results.metric(split_key(name).0);
@@ -94,8 +92,7 @@ pub(super) fn table(results: &RunResults) -> ResultTable {
                 name.clone(),
                 value
                     .filter(|value| value.is_finite())
-                    .map(|value| value.to_string())
-                    .unwrap_or_default(),
+                    .map_or_default(|value| value.to_string()),
                 metric.map_or("", |metric| metric.unit.name()).to_owned(),
             ];
             let invalid = [invalidity(results, record, name).unwrap_or_default()];

@@ -267,8 +267,7 @@ fn nodes(directory: &RunDirectory, description: &RunDescription, id: TrialId) ->
     let file = &description.points[id.point].topologies[id.topology].file;
     let text = directory.text(file).unwrap_or_default();
     parse_matrix(directory, file, &text)
-        .map(|matrix| matrix.names().iter().map(ToString::to_string).collect())
-        .unwrap_or_default()
+        .map_or_default(|matrix| matrix.names().iter().map(ToString::to_string).collect())
 }
 
 impl Report {

@@ -88,7 +88,7 @@ pub(super) fn compare_results(
             };
             let trials = [
                 counts(old, old_case),
-                new_case.map(|case| counts(new, case)).unwrap_or_default(),
+                new_case.map_or_default(|case| counts(new, case)),
             ];
             let is_unmeasured =
                 |counts: &TrialCounts| counts.empty + counts.not_run == counts.planned;

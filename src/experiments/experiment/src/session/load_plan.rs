@@ -94,7 +94,7 @@ mod tests {
             ..RunOptions::default()
         };
         options.select_trial_of(&plan);
-        assert!(options.selection.trial.is_empty());
+        assert_eq!(options.selection.trial, [""; 0]);
         options.seeds = None;
         options.select_trial_of(&plan);
         assert_eq!(options.selection.trial, ["p0-t0-r7-s0"]);

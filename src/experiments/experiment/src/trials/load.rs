@@ -107,8 +107,7 @@ fn locate(
 ) -> PlanBuildError {
     let mut base_errors = build::plan(bytes, PlanValueOverrides::default(), read)
         .err()
-        .map(PlanBuildError::each)
-        .unwrap_or_default();
+        .map_or_default(PlanBuildError::each);
     let mut found = ErrorCollector::default();
     for error in error.each() {
         if let Some(index) = base_errors.iter().position(|base| base.is_same(&error)) {

@@ -64,11 +64,7 @@ fn reject_in_simulation(
 
 /// Checks that the plan's testbed can run it.
 pub(super) fn check(document: &PlanDocument, plan: &Plan) -> Result<(), LocatedPlanError> {
-    let testbed = document
-        .testbed
-        .as_ref()
-        .map(|at| at.spot)
-        .unwrap_or_default();
+    let testbed = document.testbed.as_ref().map_or_default(|at| at.spot);
     let scale = document.time_scale.as_ref().map(|at| at.spot);
     let strategies = document.strategies.as_ref().map(|at| at.spot);
     for point in &plan.points {

@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn captures_own_events_up_to_the_verbosity() {
-        assert!(texts(None).is_empty());
+        assert_eq!(texts(None), [""; 0]);
         assert_eq!(texts(Some(Verbosity::Debug)), ["sent count=3"]);
         assert_eq!(texts(Some(Verbosity::Trace)), ["sent count=3", "read"]);
     }

@@ -98,8 +98,8 @@ pub(super) fn is_too_large(head: &[u8]) -> bool {
 /// Detects a line's separator. An unquoted tab or semicolon takes precedence over commas, which may
 /// then be decimal commas.
 fn separator(line: &str) -> u8 {
-    [b'\t', b';']
-        .into_iter()
+    "\t;"
+        .bytes()
         .find(|separator| {
             line.split('"')
                 .step_by(2)

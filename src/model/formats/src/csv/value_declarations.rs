@@ -170,7 +170,7 @@ impl ValueDeclarations {
 
     /// Returns the unit, which defaults to milliseconds.
     pub(crate) fn unit(&self) -> DelayUnit {
-        self.unit.map(|(unit, _)| unit).unwrap_or_default()
+        self.unit.map_or_default(|(unit, _)| unit)
     }
 
     /// Returns the unit declared in the file, with its line number.

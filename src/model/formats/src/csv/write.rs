@@ -82,7 +82,7 @@ fn one_line(text: &str) -> String {
 fn metadata_lines(metadata: &Metadata) -> String {
     let mut text = String::new();
     for (key, value) in [("source", &metadata.source), ("date", &metadata.date)] {
-        let value = value.as_deref().map(one_line).unwrap_or_default();
+        let value = value.as_deref().map_or_default(one_line);
         // Skip empty values: a key without a value would be read back as a comment.
         if !value.is_empty() {
             let _ = writeln!(text, "# {key}: {value}");

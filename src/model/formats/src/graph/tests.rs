@@ -68,7 +68,7 @@ fn complete_graph_keeps_edge_delays() {
     let matrix = read(SHADOW).unwrap();
     let expected = [0.0, 10.0, 1_000.0, 10.0, 0.0, 2.5, 1_000.0, 2.5, 0.0];
     assert_eq!(matrix.millis(), expected);
-    assert!(matrix.remarks().is_empty());
+    assert_eq!(matrix.remarks(), [""; 0]);
 }
 
 #[test]

@@ -83,7 +83,7 @@ fn paths_of_a_complete_graph_have_the_rate_of_their_edge() {
         [rate(&import, 0, 1), rate(&import, 0, 2)],
         ["8mbit", "none"]
     );
-    assert!(import.matrix.remarks().is_empty());
+    assert_eq!(import.matrix.remarks(), [""; 0]);
 }
 
 #[test]

@@ -446,11 +446,6 @@ fn reports_traffic_shaping_commands() {
     );
     let stated = lab(tc, ", netem: [{delay: 50ms}, {}]").unwrap();
     assert!(stated.matrix.remarks()[0].contains("ignored the traffic shaping command in line 4"));
-    assert!(
-        lab("ip link set e1 up", "")
-            .unwrap()
-            .matrix
-            .remarks()
-            .is_empty()
-    );
+    let plain = lab("ip link set e1 up", "").unwrap();
+    assert_eq!(plain.matrix.remarks(), [""; 0]);
 }

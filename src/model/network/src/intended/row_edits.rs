@@ -186,7 +186,7 @@ mod tests {
             ..PathChanges::default()
         };
         let gone = set(&first, ["n1", "n2,n3"], false, &none);
-        assert!(gone.rows[0].paths.is_empty());
+        assert_eq!(gone.rows[0].paths, []);
         let back = set(&gone.rows, ["*", "*"], false, &PathChanges::default());
         assert_eq!(back.rows, first);
     }
@@ -215,12 +215,12 @@ mod tests {
             ..delay("0ms")
         };
         let gone = set(&with_service(), ["n1", "n2"], false, &none);
-        assert!(gone.rows[0].to_node(&nodes()[1]).ports.is_empty());
+        assert_eq!(gone.rows[0].to_node(&nodes()[1]).ports, []);
         let back = set(&gone.rows, ["n1", "n2"], false, &delay("60ms"));
         let long = Impairment::delay(Delay::from_millis(60));
         let now = back.rows[0].to_node(&nodes()[1]);
         assert_eq!(now.ports, [("tcp:80".parse().unwrap(), long)]);
-        assert!(back.rows[0].exclusions.is_empty());
+        assert_eq!(back.rows[0].exclusions, []);
     }
 
     #[test]

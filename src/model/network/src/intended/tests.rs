@@ -131,7 +131,7 @@ fn notes(rules: &str) -> Vec<String> {
 
 #[test]
 fn warns_when_correlation_distorts_probability() {
-    assert!(notes("defaults: {loss: 1%, duplicate: 2%}").is_empty());
+    assert_eq!(notes("defaults: {loss: 1%, duplicate: 2%}"), [""; 0]);
     assert_eq!(
         notes("defaults: {loss: 1%, lossCorrelation: 25%}"),
         [

@@ -141,7 +141,7 @@ impl ScheduleDocument {
         if self.api_version != "longhaul/v1" {
             return Err(InvalidScheduleError::Version(self.api_version));
         }
-        let repeat = self.repeat.map(|text| text.0).unwrap_or_default();
+        let repeat = self.repeat.map_or_default(|text| text.0);
         let until = self.until.map(|time| time.0);
         let length = self.length.map(|time| time.0);
         match (self.timeline, self.every, self.matrices) {

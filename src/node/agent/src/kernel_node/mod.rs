@@ -53,10 +53,7 @@ pub(crate) fn sender_time(settings: &HostSettings) -> Expiry {
 
 pub(crate) fn uptime() -> Uptime {
     // Every supported kernel has this clock.
-    ClockId::CLOCK_BOOTTIME
-        .now()
-        .map(Uptime::from)
-        .unwrap_or_default()
+    ClockId::CLOCK_BOOTTIME.now().map_or_default(Uptime::from)
 }
 
 /// A node whose impairments are applied through the local kernel.

@@ -87,6 +87,6 @@ mod tests {
     #[test]
     fn paused_machine_is_no_starvation() {
         let times = (0..=200).chain(9_000..10_000);
-        assert!(pauses(times, |ms| ms == 9_000).is_empty());
+        assert_eq!(pauses(times, |ms| ms == 9_000), [] as [u64; 0]);
     }
 }

@@ -182,7 +182,7 @@ impl<T: SchedulablePacket> LinkDirectionState<T> {
         if let Some(history) = &mut history {
             history.interval(now);
         }
-        let (step, history) = history.map(UsageHistory::into_parts).unwrap_or_default();
+        let (step, history) = history.map_or_default(UsageHistory::into_parts);
         LinkUsage {
             link: self.hop.link.clone(),
             from: self.hop.from.clone(),

@@ -69,8 +69,7 @@ fn probe_with(run_probes: fn() -> KernelCapabilities) -> KernelCapabilities {
 
     abilities.priority = priority;
     abilities.kernel = nix::sys::utsname::uname()
-        .map(|name| name.release().to_string_lossy().into_owned())
-        .unwrap_or_default();
+        .map_or_default(|name| name.release().to_string_lossy().into_owned());
     abilities.sysctls = SYSCTLS
         .iter()
         .filter_map(|name| Some(((*name).to_owned(), sysctl(name)?)))

@@ -106,7 +106,7 @@ impl TcObject {
             handle: Handle(word(payload, 8)?),
             parent: Handle(word(payload, 12)?),
             info: word(payload, 16)?,
-            kind: find(attributes, TCA_KIND).map(text).unwrap_or_default(),
+            kind: find(attributes, TCA_KIND).map_or_default(text),
             options: find(attributes, TCA_OPTIONS).map(<[u8]>::to_vec),
             chain: find(attributes, TCA_CHAIN)
                 .and_then(super::attributes::number)

@@ -146,10 +146,7 @@ impl Diagnosis {
 
     /// Returns the first suggested fix, on one line.
     pub fn remedy(&self) -> String {
-        self.fixes
-            .first()
-            .map(SuggestedFix::one_line)
-            .unwrap_or_default()
+        self.fixes.first().map_or_default(SuggestedFix::one_line)
     }
 
     /// Returns the problem and its remedy on one line.

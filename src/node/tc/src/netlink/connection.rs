@@ -9,7 +9,7 @@ use netlink_packet_core::{
     NetlinkPayload,
 };
 use netlink_packet_route::RouteNetlinkMessage;
-use netlink_sys::{Socket, SocketAddr, protocols::NETLINK_ROUTE};
+use netlink_sys::{Socket, SocketAddr};
 use nix::sys::socket::{MsgFlags, recv, send, setsockopt, sockopt};
 use nix::sys::time::{TimeVal, TimeValLike};
 
@@ -92,7 +92,7 @@ fn io_error(operation: &'static str) -> impl Fn(std::io::Error) -> NetlinkError 
 
 impl Connection {
     pub fn open() -> Result<Self, NetlinkError> {
-        let mut socket = Socket::new(NETLINK_ROUTE).map_err(io_error("open a netlink socket"))?;
+        let socket = Socket::new(libc::NETLINK_ROUTE).map_err(io_error("open a netlink socket"))?;
         socket
             .bind_auto()
             .map_err(io_error("bind a netlink socket"))?;

@@ -141,7 +141,7 @@ impl Table {
             }
             TableEdit::DeleteTable => self.message(DELETE_TABLE, 0, &[]),
             TableEdit::AddChain(name, hook) => {
-                let hook = hook.map(encode_hook).unwrap_or_default();
+                let hook = hook.map_or_default(encode_hook);
                 self.message(NEW_CHAIN, CREATE, &[text(3, name), hook])
             }
             TableEdit::AddCounter(name) => {

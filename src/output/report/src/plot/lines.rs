@@ -408,6 +408,6 @@ mod tests {
         };
         assert_eq!(offsets_at([40.0, 41.0], (0.0, 0.0)), [-3.0, 3.0]);
         assert_eq!(offsets_at([40.0, 60.0], (30.0, 70.0)), [-3.0, 3.0]);
-        assert!(offsets_at([40.0, 60.0], (0.0, 0.0)).is_empty());
+        assert_eq!(offsets_at([40.0, 60.0], (0.0, 0.0)), [] as [f64; 0]);
     }
 }

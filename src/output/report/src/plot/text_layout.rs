@@ -100,7 +100,7 @@ mod tests {
             wrap("one two three", 10.0, width("one two", 10.0) + 0.1),
             ["one two", "three"]
         );
-        assert!(wrap("", 10.0, 50.0).is_empty());
+        assert_eq!(wrap("", 10.0, 50.0), [""; 0]);
         let whole = wrap_whole("an extraordinarily-long-name", 10.0, 60.0);
         assert!(whole.iter().all(|line| width(line, 10.0) <= 60.0));
         assert_eq!(whole.concat(), "anextraordinarily-long-name");

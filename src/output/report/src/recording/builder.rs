@@ -15,7 +15,7 @@ const MISSED_ROUNDS: u32 = 3;
 /// Shortest such silence, as a round takes longer while hosts time out.
 const MIN_SILENCE: Duration = Duration::from_secs(120);
 /// Time by which the clock of the recorder may be ahead.
-const MAX_CLOCK_ERROR: Duration = Duration::from_secs(900);
+const MAX_CLOCK_ERROR: Duration = Duration::from_mins(15);
 
 /// A history, and the samples of each of its paths.
 #[derive(Debug)]

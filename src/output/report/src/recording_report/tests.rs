@@ -83,7 +83,7 @@ fn missing_lines_interrupt_the_median() {
     let svg = picture(&history(2, samples), "Delay", "day");
     assert_eq!(shapes(&svg, "median").len(), 2);
     assert_eq!(shapes(&svg, "gap").len(), 1);
-    assert!(shapes(&svg, "outage").is_empty());
+    assert_eq!(shapes(&svg, "outage"), [""; 0]);
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn spike_is_clipped_and_marked() {
         svg.contains(">20 ms<") && svg.contains("peak 3000 ms"),
         "{svg}"
     );
-    assert!(!shapes(&svg, "clipped").is_empty());
+    assert_ne!(shapes(&svg, "clipped"), [""; 0]);
 }
 
 #[test]

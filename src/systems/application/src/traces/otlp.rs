@@ -111,7 +111,7 @@ impl ResourceSpans {
                 trace: span.trace_id.0,
                 id: span.span_id.span(),
                 parent: span.parent_span_id.parent(),
-                kind: span.kind.map(SpanKind::from).unwrap_or_default(),
+                kind: span.kind.map_or_default(SpanKind::from),
                 start: (start > 0).then(|| Moment::from_nanos(start)),
                 duration: duration.filter(|_| start > 0).map(Span::from_nanos),
                 ..TraceSpan::default()

@@ -202,7 +202,7 @@ impl ApplicationBuilder<'_> {
             .chunk_by(|one, other| one == other)
             .filter(|equal| equal[0].len() == median)
             .max_by_key(|equal| equal.len());
-        typical.map(|equal| equal[0].clone()).unwrap_or_default()
+        typical.map_or_default(|equal| equal[0].clone())
     }
 }
 

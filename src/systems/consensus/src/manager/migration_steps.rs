@@ -110,8 +110,7 @@ impl DomainManager {
     pub fn take_steps(&mut self) -> Vec<MigrationStep> {
         self.executor
             .as_mut()
-            .map(|executor| std::mem::take(&mut executor.committed))
-            .unwrap_or_default()
+            .map_or_default(|executor| std::mem::take(&mut executor.committed))
     }
 
     #[doc(hidden)]

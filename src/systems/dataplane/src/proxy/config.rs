@@ -381,8 +381,7 @@ fn program(
         folder: fields
             .folder
             .as_ref()
-            .map(|field| PathBuf::from(&field.value))
-            .unwrap_or_default(),
+            .map_or_default(|field| PathBuf::from(&field.value)),
         node: fields
             .node
             .as_ref()

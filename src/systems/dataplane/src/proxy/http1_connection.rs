@@ -66,6 +66,7 @@ impl Http1Connection {
     }
 
     /// Sends a request and waits for the response head.
+    #[expect(clippy::result_large_err, reason = "hyper returns the unsent request")]
     pub(super) async fn send(
         &mut self,
         request: Request<RequestBody>,

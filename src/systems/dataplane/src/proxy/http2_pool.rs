@@ -103,6 +103,7 @@ impl PooledConnection {
 }
 
 impl StreamGuard {
+    #[expect(clippy::result_large_err, reason = "hyper returns the unsent request")]
     pub(super) async fn send(
         &mut self,
         request: Request<RequestBody>,

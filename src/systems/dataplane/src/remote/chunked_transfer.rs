@@ -133,7 +133,7 @@ mod tests {
         send(&mut file.as_slice(), &mut sent).unwrap().unwrap();
         let mut from = sent.as_slice();
         assert!(receive(&mut from, &mut Fragile(5)).unwrap().is_err());
-        assert!(from.is_empty());
+        assert_eq!(from, b"");
     }
 
     #[test]

@@ -186,8 +186,7 @@ impl<'a> WorkloadClient<'a> {
         let errors = self
             .adapter
             .as_mut()
-            .map(PolicyProcess::take_errors)
-            .unwrap_or_default();
+            .map_or_default(PolicyProcess::take_errors);
         io::stderr().write_all(&errors)?;
         let mut reply = match answer {
             Ok(answer) => parse_reply(&answer, operation)?,

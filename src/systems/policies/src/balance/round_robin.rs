@@ -119,7 +119,7 @@ mod tests {
     #[test]
     fn rotation_survives_membership_changes() {
         let mut balancer = RoundRobin::default();
-        assert!(picks(&mut balancer, 2).is_empty());
+        assert_eq!(picks(&mut balancer, 2), [0_u32; 0]);
         for instance in [3, 1, 2] {
             balancer.add(Moment::START, InstanceId(instance), None);
         }

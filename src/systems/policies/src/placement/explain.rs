@@ -282,6 +282,6 @@ mod tests {
         let placement = Placement::new(vec![0, 1, 1, 0]);
         assert_eq!(overloads(&problem, &placement), [Shortage::Node(1, 0, 900)]);
         assert!(!is_allowed(&problem, &placement));
-        assert!(shortages(&Problem::new(draft()).expect("a problem")).is_empty());
+        assert_eq!(shortages(&Problem::new(draft()).expect("a problem")), []);
     }
 }

@@ -11,8 +11,8 @@ use crate::recommend::{MoveRestrictions, Recommendation};
 use crate::time::Timestamp;
 
 const HOUR: Duration = Duration::from_secs(3_600);
-const BARRED_FOR: Duration = Duration::from_secs(86_400);
-const DEFAULT_COOL_DOWN: Duration = Duration::from_secs(900);
+const BARRED_FOR: Duration = Duration::from_hours(24);
+const DEFAULT_COOL_DOWN: Duration = Duration::from_mins(15);
 const DEFAULT_PER_HOUR: usize = 6;
 
 fn until(end: Timestamp) -> String {

@@ -38,10 +38,9 @@ impl From<MoveBlocker> for AdmissionError {
 }
 
 fn advice(reason: &MoveBlocker) -> String {
-    reason
-        .consent()
-        .map(|annotation| format!("; to accept that, annotate the Deployment with {annotation}"))
-        .unwrap_or_default()
+    reason.consent().map_or_default(|annotation| {
+        format!("; to accept that, annotate the Deployment with {annotation}")
+    })
 }
 
 fn blocker(

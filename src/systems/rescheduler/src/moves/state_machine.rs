@@ -272,8 +272,7 @@ impl<'a> MoveStateMachine<'a> {
         if !replacement.is_ready() {
             let reason = replacement
                 .waiting_reason()
-                .map(|reason| format!(" ({reason})"))
-                .unwrap_or_default();
+                .map_or_default(|reason| format!(" ({reason})"));
             return Some(format!(
                 "waiting for the replacement pod to be ready{reason}"
             ));

@@ -43,11 +43,8 @@ impl TrafficGraph {
         for (from, to, edge) in self.assigned().filter(|(from, to, _)| from != to) {
             let names =
                 [from, to].map(|peer| quoted(&escape_formula(&peer.to_string())).into_owned());
-            let amounts = [edge.request, edge.response, edge.calls].map(|amount| {
-                amount
-                    .map(|amount| format!("{amount:.0}"))
-                    .unwrap_or_default()
-            });
+            let amounts = [edge.request, edge.response, edge.calls]
+                .map(|amount| amount.map_or_default(|amount| format!("{amount:.0}")));
             // Writing to a string cannot fail.
             let _ = writeln!(text, "{},{}", names.join(","), amounts.join(","));
         }

@@ -128,7 +128,6 @@ impl Evidence {
     pub(crate) fn anchors(&self, moves: &[WorkloadCheckpoint]) -> BTreeSet<&str> {
         self.users
             .as_ref()
-            .map(|users| users.anchors(moves))
-            .unwrap_or_default()
+            .map_or_default(|users| users.anchors(moves))
     }
 }

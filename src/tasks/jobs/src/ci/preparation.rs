@@ -90,7 +90,10 @@ mod tests {
                 member("default-region", Some("us"))?
             ]
         );
-        assert!(assign_regions(&mut [], Some(NO_REGION), Some(NO_REGION))?.is_empty());
+        assert_eq!(
+            assign_regions(&mut [], Some(NO_REGION), Some(NO_REGION))?,
+            []
+        );
         Ok(())
     }
 }

@@ -120,7 +120,7 @@ pub fn has_had_traffic(pid: u32) -> bool {
 fn counts_traffic(snmp: &str, snmp6: &str) -> bool {
     // `snmp` has a line of names and a line of values for each protocol.
     let lines: Vec<&str> = snmp.lines().collect();
-    let ipv4 = lines.chunks_exact(2).flat_map(|pair| {
+    let ipv4 = lines.as_chunks::<2>().0.iter().flat_map(|pair| {
         let protocol = pair[0].split(':').next().unwrap_or_default();
         let names = pair[0]
             .split_whitespace()

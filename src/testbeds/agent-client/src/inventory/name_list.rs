@@ -173,7 +173,7 @@ impl Inventory {
         Self::from_hosts(hosts.collect::<Result<_, _>>()?, |names| {
             let bytes = names
                 .iter()
-                .flat_map(|name| name.as_str().bytes().chain([b',']));
+                .flat_map(|name| name.as_str().bytes().chain(*b","));
             format!("containers-{:08x}", fnv1a(bytes) >> 32)
         })
     }

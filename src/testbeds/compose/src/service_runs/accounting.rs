@@ -205,7 +205,7 @@ mod tests {
             runs.note_exit("shop-db", 3);
         }
         assert_eq!(runs.crashes().unwrap(), ["service `db` exited with code 3"]);
-        assert!(runs.repeated().is_empty());
+        assert_eq!(runs.repeated(), []);
         start(&runs, "shop", "/shop", "db");
         assert_eq!(runs.crashes(), None);
     }

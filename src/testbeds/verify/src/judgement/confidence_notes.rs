@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn ratio_outside_confidence_interval_adds_note() {
-        assert!(notes(0.5).is_empty());
+        assert_eq!(notes(0.5), [""; 0]);
         assert_eq!(
             notes(0.6),
             [

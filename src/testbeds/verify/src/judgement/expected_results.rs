@@ -150,7 +150,7 @@ impl ExpectedResults {
     ) -> (DelayComparison, ImpairmentCheck) {
         // If the base is subtracted, each sample is the difference of two measurements, so a
         // remaining delay within the tolerance may be noise.
-        let noise = Some(tolerance.absolute).filter(|_| self.subtracted);
+        let noise = self.subtracted.then_some(tolerance.absolute);
         let expected = |from, to| {
             let mut expected = match self.impaired.get(&(from, to)) {
                 Some(impairment) => PathExpectation::impaired(impairment, self.ipv6),

@@ -70,8 +70,7 @@ impl TestbedStatus {
                 let before = before
                     .statuses
                     .get(node)
-                    .map(EmulationFaults::from_status)
-                    .unwrap_or_default();
+                    .map_or_default(EmulationFaults::from_status);
                 EmulationFaults::from_status(status).since(before).late
             })
             .collect()

@@ -463,8 +463,7 @@ mod tests {
         coverage.ask_network(&network);
         coverage.cover_rates(&network, rates);
         UnverifiedProperty::line(&coverage.unverified())
-            .map(|note| note.text)
-            .unwrap_or_default()
+            .map_or_default(|note| note.text)
             .replace("not judged: ", "")
     }
 

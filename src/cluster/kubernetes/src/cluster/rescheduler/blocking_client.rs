@@ -36,7 +36,7 @@ impl BlockingClient {
             .method(method)
             .uri(path)
             .header(CONTENT_TYPE, media_type)
-            .body(body.map(Value::to_string).unwrap_or_default().into_bytes())
+            .body(body.map_or_default(Value::to_string).into_bytes())
             .map_err(|error| ApiError::Other(format!("{path}: {error}")))?;
         match self.runtime.block_on(self.client.request_text(request)) {
             Ok(text) => Ok(text.into_bytes()),

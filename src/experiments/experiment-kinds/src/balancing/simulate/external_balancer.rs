@@ -341,7 +341,7 @@ impl SimulationState<'_> {
             && let Some(request) = state.pending.pop_front()
         {
             let is_over = now >= request.sent + self.plan.timeout;
-            self.dispatch(now, &request, Some(picked).filter(|_| !is_over));
+            self.dispatch(now, &request, (!is_over).then_some(picked));
         }
         self.serve_waiting(now, node);
     }

@@ -244,8 +244,7 @@ impl TrialEnvironment {
         self.output(lab, command, node)
             .lines()
             .rfind(|line| !line.trim().is_empty())
-            .map(|line| format!("; its last output: {}", short(line, MAX_QUOTED_CHARS)))
-            .unwrap_or_default()
+            .map_or_default(|line| format!("; its last output: {}", short(line, MAX_QUOTED_CHARS)))
     }
 
     /// Returns the node with this name or IPv4 address.

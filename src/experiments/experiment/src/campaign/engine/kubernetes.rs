@@ -24,7 +24,7 @@ const MAX_PLAN_BYTES: usize = 1_000_000;
 /// Timeout for a pod's whole log, which has at most 10 MiB.
 const LOG_TIMEOUT: Duration = Duration::from_secs(300);
 /// Timeout for results of any size.
-const EXEC_TIMEOUT: Duration = Duration::from_secs(1_800);
+const EXEC_TIMEOUT: Duration = Duration::from_mins(30);
 
 pub(super) struct KubernetesEngine;
 

@@ -145,7 +145,7 @@ fn merged_cell_value_fills_its_range() {
         matrix.millis(),
         [0.0, 1.0, 2.0, 1.0, 0.0, 4.0, 3.0, 5.0, 0.0]
     );
-    assert!(matrix.remarks().is_empty());
+    assert_eq!(matrix.remarks(), [""; 0]);
 }
 
 #[test]

@@ -186,8 +186,7 @@ impl Rules {
         let (mut entries, mut unhealed, awaited) = self
             .journal
             .take()
-            .map(|journal| (journal.entries, journal.unhealed, journal.awaited))
-            .unwrap_or_default();
+            .map_or_default(|journal| (journal.entries, journal.unhealed, journal.awaited));
         unhealed.retain(|name| !present.contains_key(name));
         for entry in entries.iter_mut().rev().skip(RECENT_ENTRIES) {
             let change = entry.id.0;

@@ -117,7 +117,7 @@ impl LinkColumns {
             found.0.push(column);
         }
         let lone = match found.node() {
-            Some(node) => Some(node).filter(|_| found.0.len() == 1),
+            Some(node) => (found.0.len() == 1).then_some(node),
             None => found.find("up").or(found.find("down")),
         };
         if let Some(column) = lone {

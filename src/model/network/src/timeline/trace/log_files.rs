@@ -73,7 +73,7 @@ pub fn scan_logs(
     selection: TraceSelection,
     each: &mut dyn FnMut(TraceSample),
 ) -> Result<LogScan, LogError> {
-    let name = files.first().map(|file| shown(file)).unwrap_or_default();
+    let name = files.first().map_or_default(|file| shown(file));
     let options = TraceOptions {
         file: &name,
         split: Some(RttSplit::Halves),

@@ -296,7 +296,7 @@ proptest! {
             let in_force = timeline.switches().take_while(|switch| switch.at <= Span::from_millis(instant)).last();
             for (from, to) in (0..3).flat_map(|from| (0..3).map(move |to| (from, to))).filter(|(from, to)| from != to) {
 let latest = wanted.range(..=(instant / 1_000, usize::MAX, usize::MAX)).rev().filter(|((_, f, t), _)| (*f, *t) == (from, to)).map(|(_, delay)| *delay).next();
-                let found = in_force.map(|switch| timeline.path(switch.step, from, to)).unwrap_or_default();
+                let found = in_force.map_or_default(|switch| timeline.path(switch.step, from, to));
                 prop_assert_eq!(found.clone(), Impairment::delay(Delay::from_millis(latest.unwrap_or(0))));
                 if let Some(switch) = in_force {
                     prop_assert_eq!(found, timeline.network(switch.step)[from * 3 + to].clone());

@@ -33,7 +33,7 @@ impl Trace {
                 .as_deref()
                 .is_some_and(PathRule::has_burst_length)
         })?;
-        let base = base.map(IntendedNetwork::to_network).unwrap_or_default();
+        let base = base.map_or_default(IntendedNetwork::to_network);
         let mut hops = base.topology.iter().flat_map(|links| &links.hops);
         let has_loss = lines.any(|(_, values)| {
             values.loss.is_some() || values.rule.as_deref().is_some_and(PathRule::has_loss)
@@ -206,7 +206,7 @@ impl<'a> TraceState<'a> {
             let hint = lookup::suggest(bare, self.members.keys().copied());
             let problem = TraceErrorKind::UnknownNode {
                 name: name.to_string(),
-                nodes: nodes.join(", ") + &hint.map(|hint| format!("; {hint}")).unwrap_or_default(),
+                nodes: nodes.join(", ") + &hint.map_or_default(|hint| format!("; {hint}")),
             };
             self.error(line, problem)
         })

@@ -16,9 +16,9 @@ use longhaul_core::units::nanos;
 /// Number of samples after its end in which the detector may first name an incident.
 const DETECTION_LAG: u32 = 5;
 /// The same for the start of an incident that is no longer wrong, as a slight one takes days.
-const SLOW_DETECTION_LAG: Duration = Duration::from_secs(3 * 24 * 3_600);
+const SLOW_DETECTION_LAG: Duration = Duration::from_hours(72);
 /// Time within which a further incident of a kind counts as a repetition.
-const RECURRENCE: Duration = Duration::from_secs(3 * 24 * 3_600);
+const RECURRENCE: Duration = Duration::from_hours(72);
 /// Factor by which a further rise must exceed that of an open alarm.
 const FURTHER_RISE: f64 = 1.5;
 

@@ -76,7 +76,7 @@ pub fn command() -> ExitCode {
         let mut headers = HeaderMap::new();
         headers.insert(HOST, HeaderValue::try_from(authority)?);
         let mix = args.application.as_deref().map(mix).transpose()?;
-        let kinds = mix.as_ref().map(RequestMix::names).unwrap_or_default();
+        let kinds = mix.as_ref().map_or_default(RequestMix::names);
         let options = LoadOptions {
             source: RequestSource::Traced(RequestTrace::parse(&text, &kinds)?),
             targets: vec![target],

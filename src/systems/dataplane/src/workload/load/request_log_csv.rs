@@ -42,7 +42,7 @@ pub fn write_csv(file: &mut dyn Write, records: &[RequestLogEntry], qos: &Qos) -
             status,
             record.is_good(qos).to_string(),
             escape_formula(record.instance.as_deref().unwrap_or_default()).into_owned(),
-            record.processing.map(ms).unwrap_or_default(),
+            record.processing.map_or_default(ms),
         ];
         let kind = has_kinds
             .then(|| escape_formula(record.request.as_deref().unwrap_or_default()).into_owned());

@@ -153,8 +153,7 @@ impl<'a> ServiceNameIndex<'a> {
             .ok_or_else(|| {
                 let folded = text
                     .parse::<NodeName>()
-                    .map(|name| name.folded())
-                    .unwrap_or_default();
+                    .map_or_default(|name| name.folded());
                 let similar = self.canonical.keys().find(|name| name.folded() == folded);
                 let hint = similar.map_or(String::new(), |similar| {
                     format!("; did you mean `{}`?", excerpt(similar.as_str()))

@@ -286,7 +286,7 @@ fn change_of_the_delays_in_the_baseline_prevents_moves() {
     });
     let report = world.run(&[cart("n2", "n1")]);
     assert!(matches!(report.error, Some(MoveError::NewDelays(1))));
-    assert!(world.0.lock().moves.is_empty());
+    assert_eq!(world.0.lock().moves, [Value::Null; 0]);
 }
 
 #[test]
@@ -376,7 +376,7 @@ fn failing_probe_prevents_moves() {
         world.run(&[cart("n2", "n1")]).error,
         Some(MoveError::ProbeFails(_))
     ));
-    assert!(world.0.lock().moves.is_empty());
+    assert_eq!(world.0.lock().moves, [Value::Null; 0]);
 }
 
 #[test]
@@ -512,7 +512,7 @@ fn clear_reports_the_state_of_each_pod() {
 fn reschedulers_are_listed_and_suspended() {
     let world = World::new(|_| answer(1.0));
     world.0.lock().forbidden = "list";
-    assert!(suspend(&world, "kubectl", false).remaining.is_empty());
+    assert_eq!(suspend(&world, "kubectl", false).remaining, [""; 0]);
     world.0.lock().reschedulers.push(json!({
         "metadata": {"name": "longhaul", "namespace": "shop"},
         "spec": {"mode": "Move"},

@@ -85,7 +85,7 @@ fn gain_of_a_worker_may_exceed_the_response_time() {
 fn outside_server_in_a_file_holds_its_caller() {
     let edges = "front,cart,,,600\ncart,outside:192.0.2.1:5432,,,60";
     let found = advise_on(&shop(), &traffic(edges)).unwrap();
-    assert!(found.moves.is_empty());
+    assert_eq!(found.moves, []);
     assert!(why(&found, "cart").contains("delay from n1 is unknown"));
 }
 

@@ -7,9 +7,10 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::time::Duration;
 
-use netlink_sys::{Socket, SocketAddr, protocols::NETLINK_SOCK_DIAG};
+use netlink_sys::{Socket, SocketAddr};
 use nix::errno::Errno;
 use nix::libc;
+use nix::libc::NETLINK_SOCK_DIAG;
 use nix::sys::socket::{MsgFlags, recv, send, setsockopt, sockopt};
 use nix::sys::time::{TimeVal, TimeValLike};
 
@@ -183,11 +184,11 @@ pub(super) struct SockDiagHandle {
 
 impl SockDiagHandle {
     pub(super) fn open() -> io::Result<Self> {
-        let mut requests = Socket::new(NETLINK_SOCK_DIAG)?;
+        let requests = Socket::new(NETLINK_SOCK_DIAG)?;
         requests.bind_auto()?;
         requests.connect(&SocketAddr::new(0, 0))?;
         setsockopt(&requests, sockopt::ReceiveTimeout, &TimeVal::seconds(10))?;
-        let mut events = Socket::new(NETLINK_SOCK_DIAG)?;
+        let events = Socket::new(NETLINK_SOCK_DIAG)?;
         // Without NET_ADMIN, `net.core.rmem_max` limits the buffer. Overflows are reported.
         if setsockopt(&events, sockopt::RcvBufForce, &EVENT_BUFFER_BYTES).is_err() {
             setsockopt(&events, sockopt::RcvBuf, &EVENT_BUFFER_BYTES)?;

@@ -17,7 +17,7 @@ impl ConnectedTestbed {
         let statuses = self.testbed.statuses()?;
         let has_replay = statuses.iter().flatten().any(is_replaying);
         let current: Vec<Row> = (statuses.into_iter())
-            .map(|status| status.map(|status| status.row).unwrap_or_default())
+            .map(|status| status.map_or_default(|status| status.row))
             .collect();
         let scope = self.scope();
         let [before, after] = [&current, rows].map(|rows| NetworkState::from_rows(&scope, rows));

@@ -72,7 +72,7 @@ fn seeded_changes_of_servers_agree_with_model() {
             };
             let change = change.for_ports(&ports);
             match rules.record(&change, &scope, &Regions::default(), &base) {
-                Err(RuleError::NotLimitedToServers(_)) => assert!(!cuts.is_empty()),
+                Err(RuleError::NotLimitedToServers(_)) => assert_ne!(cuts, []),
                 result => drop(result.unwrap()),
             }
 

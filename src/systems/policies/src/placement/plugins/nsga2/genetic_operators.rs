@@ -19,7 +19,7 @@ pub(super) fn crossover((a, b): (f64, f64), draw: f64, eta: f64) -> (f64, f64) {
 
 /// Returns the child gene that lies closer to the parent `near` than to the parent `far`.
 fn blend(spread: f64, near: f64, far: f64) -> f64 {
-    0.5 * ((1.0 + spread) * near + (1.0 - spread) * far)
+    f64::midpoint((1.0 + spread) * near, (1.0 - spread) * far)
 }
 
 /// Returns the change of a gene as a fraction of its range, for a `draw` from [0, 1).

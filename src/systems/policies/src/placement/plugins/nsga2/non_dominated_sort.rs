@@ -81,6 +81,7 @@ pub(super) fn fronts(all: &[Fitness]) -> Vec<Vec<usize>> {
 /// ordered by index.
 pub(super) fn crowding(all: &[Fitness], front: &[usize]) -> Vec<f64> {
     let mut distances = vec![0.0; front.len()];
+    #[expect(clippy::needless_range_loop, reason = "it indexes every member")]
     for objective in 0..3 {
         let value = |member: usize| all[front[member]].objectives[objective];
         let mut order: Vec<usize> = (0..front.len()).collect();
@@ -153,6 +154,7 @@ mod tests {
                 let distances = crowding(&all, &front);
                 for (member, distance) in distances.iter().enumerate() {
                     let mut expected = 0.0;
+                    #[expect(clippy::needless_range_loop, reason = "it indexes every member")]
                     for objective in 0..3 {
                         let key = |other: usize| (all[front[other]].objectives[objective], other);
                         let before = (0..front.len()).map(key).filter(|entry| *entry < key(member));

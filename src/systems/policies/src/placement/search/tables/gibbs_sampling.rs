@@ -251,9 +251,9 @@ mod tests {
             },
             &mut ChaCha8Rng::seed_from_u64(2),
         );
-        for service in 1..4 {
-            draft.services[service].allowed = Some(vec![service]);
-            draft.services[service].current = Some(service);
+        for (node, service) in (1..).zip(&mut draft.services[1..4]) {
+            service.allowed = Some(vec![node]);
+            service.current = Some(node);
         }
         let problem = Problem::new(draft).expect("a problem");
         let nodes = NodeData::new(&problem);
