@@ -16,7 +16,7 @@ use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::Message;
 use longhaul_netns::{Lab, LabInfo};
-use longhaul_testbed::enclosing_job;
+use longhaul_testbed::{ErrorKind, enclosing_job};
 
 /// Manage emulated nodes on this machine (up, exec, down, ...).
 #[derive(Debug, Args)]
@@ -156,7 +156,7 @@ fn list(args: &ListArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         Some(name) => vec![Lab::connect(name)?],
         None => longhaul_netns::living()
             .iter()
-            .filter_map(|name| Lab::connect(name).ok())
+            .filter_map(|name| connect_or_warn(name))
             .collect(),
     };
     if json_instead(&args.json, out, formats::LABS, || {
@@ -193,6 +193,19 @@ fn list(args: &ListArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Connects to a lab of the list. One that is starting or stopping does not count as running.
+fn connect_or_warn(name: &str) -> Option<Lab> {
+    match Lab::connect(name) {
+        Ok(lab) => Some(lab),
+        Err(error) if error.kind() == ErrorKind::NoSuchLab => None,
+        Err(error) => {
+            let warning = format!("lab `{name}` is not listed: {error}");
+            output::eprint([Message::warning(warning)]);
+            None
+        }
+    }
+}
+
 fn document(lab: &LabInfo) -> Value {
     json!({
         "name": lab.name,
@@ -220,10 +233,18 @@ fn down(args: &DownArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
                 .clone(),
         ],
     };
+
+    let mut code = ExitCode::SUCCESS;
     for name in names {
         output::eprint(longhaul_netns::final_lateness_note(&name));
-        Lab::connect(&name)?.stop()?;
-        output::print(out, [Message::result(format!("lab `{name}` is down"))])?;
+        match Lab::connect(&name).and_then(Lab::stop) {
+            Ok(()) => output::print(out, [Message::result(format!("lab `{name}` is down"))])?,
+            Err(error) if args.all => {
+                output::eprint([Message::error(format!("cannot stop lab `{name}`: {error}"))]);
+                code = ExitCode::from(2);
+            }
+            Err(error) => return Err(error.into()),
+        }
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(code)
 }

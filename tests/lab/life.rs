@@ -1,5 +1,8 @@
 //! The life cycle of a lab: up, exec, apply, status, measure, clear, down.
 
+use std::fs;
+use std::os::unix::net::{UnixListener, UnixStream};
+
 use longhaul_harness::namespaces::run_on_private_host;
 use longhaul_harness::{accuracy, skip_without_namespaces};
 use nix::sys::signal::{Signal, kill};
@@ -8,7 +11,7 @@ use serde_json::Value;
 
 use super::host::{Host, assert_no_process, eventually, processes_of};
 use super::ping::assert_round_trip;
-use super::user::User;
+use super::user::{User, describe};
 
 /// Three nodes. The path n1→n3 has a long delay, and n3→n2 has none.
 const MATRIX: &str = "0,100,200\n50,0,150\n250,0,0\n";
@@ -134,7 +137,7 @@ fn lab_can_be_stopped_after_its_processes_were_paused() {
     let user = User::all().pop().unwrap();
     user.write("net.csv", MATRIX);
     user.succeed(&["lab", "up", "net.csv", "--detach"]);
-    let stat = |pid: Pid| std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    let stat = |pid: Pid| fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     let processes = processes_of(user.folder()).into_iter().map(Pid::from_raw);
     let processes: Vec<Pid> = processes.collect();
     for &pid in &processes {
@@ -189,6 +192,52 @@ fn reports_duplicate_and_unknown_names() {
         let bad = user.fail(&["lab", "up", "net.csv", "--name", "../x"], 2);
         assert!(bad.contains("invalid lab name `../x`"), "{bad}");
     }
+}
+
+#[test]
+fn unreachable_lab_is_reported_and_does_not_affect_other_labs() {
+    skip_without_namespaces!();
+    let user = User::all().into_iter().find(|user| !user.is_other());
+    let user = user.unwrap();
+    user.write("net.csv", MATRIX);
+    for name in ["a", "b"] {
+        user.succeed(&["lab", "up", "net.csv", "--name", name, "--detach"]);
+    }
+
+    // Replace the socket of the first lab, which keeps its lock.
+    let [control, original, substitute] =
+        ["run/a/control", "original", "substitute"].map(|path| user.folder().join(path));
+    let listener = UnixListener::bind(&substitute).unwrap();
+    fs::hard_link(&control, &original).unwrap();
+    fs::rename(&substitute, &control).unwrap();
+
+    // The substitute closes its first connection without an answer, and refuses later ones.
+    let server = std::thread::spawn(move || drop(listener.accept().unwrap()));
+    let list = user.run(&["lab", "list", "--json"]);
+    let warning = String::from_utf8_lossy(&list.stderr);
+    assert!(warning.contains("lab `a` is not listed"), "{warning}");
+    let list: Value = serde_json::from_slice(&list.stdout).unwrap();
+    assert_eq!(list["labs"][0]["name"], "b");
+    server.join().unwrap();
+
+    eventually("the substitute refuses connections", || {
+        UnixStream::connect(&control).is_err()
+    });
+    let refusal = user.fail(&["status", "--name", "a"], 2);
+    assert!(
+        refusal.contains("lab `a` is starting or stopping"),
+        "{refusal}"
+    );
+
+    let down = user.run(&["lab", "down", "--all"]);
+    let printed = describe(&down);
+    assert_eq!(down.status.code(), Some(2), "{printed}");
+    assert!(printed.contains("cannot stop lab `a`"), "{printed}");
+    assert!(printed.contains("lab `b` is down"), "{printed}");
+
+    fs::rename(&original, &control).unwrap();
+    user.succeed(&["lab", "down", "a"]);
+    eventually("no process", || processes_of(user.folder()).is_empty());
 }
 
 fn root_qdisc(user: &User) -> String {

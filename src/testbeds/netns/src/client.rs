@@ -18,7 +18,7 @@ use super::control_protocol::{
     ClientMessage, LabConfig, LabInfo, LabOptions, LabRequest, LabResponse, LabResponseMessage,
     StartResult,
 };
-use super::lab_lookup::running_labs;
+use super::lab_lookup::connection_error;
 use super::lab_process::HOLDER_COMMAND;
 use super::preflight::{killed_by_seccomp, require_proc};
 use super::uplink_error::UplinkError;
@@ -170,10 +170,8 @@ impl Lab {
 
     /// Connects to the running lab `name`.
     pub fn connect(name: &str) -> Result<Self, TestbedError> {
-        let stream = UnixStream::connect(registry::socket_path(name)?).map_err(|_| {
-            let message = format!("no lab named `{name}` is running; {}", running_labs());
-            TestbedError::new(ErrorKind::NoSuchLab, message)
-        })?;
+        let stream = UnixStream::connect(registry::socket_path(name)?)
+            .map_err(|error| connection_error(name, &error))?;
         let mut lab = Self {
             info: LabInfo::default(),
             reader: BufReader::new(stream),

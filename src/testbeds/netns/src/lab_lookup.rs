@@ -1,5 +1,7 @@
 //! Finds the lab that a command is meant for.
 
+use std::io;
+
 use super::wrapper_lab::is_wrapper_lab;
 use super::{Lab, registry};
 use longhaul_core::message::Message;
@@ -52,7 +54,7 @@ fn find(
         [] => fallback(&temporary),
         _ => Err(format!(
             "cannot tell which lab to use ({}); choose one with --name",
-            running_labs()
+            describe_running(&registry::living())
         )
         .into()),
     }
@@ -131,7 +133,7 @@ fn is_temporary(name: &str) -> bool {
 /// Explains why no lab is selected if at most `temporary` ones are running.
 fn no_default(temporary: &[String]) -> String {
     if temporary.is_empty() {
-        return running_labs();
+        return describe_running(&[]);
     }
     let mut message = format!(
         "only temporary labs of other commands are running ({}); choose one with --name",
@@ -143,8 +145,23 @@ fn no_default(temporary: &[String]) -> String {
     message
 }
 
-pub(super) fn running_labs() -> String {
-    match registry::living().as_slice() {
+/// Explains why the control socket of the lab `name` cannot be opened.
+pub(super) fn connection_error(name: &str, error: &io::Error) -> TestbedError {
+    // A lab holds its lock before it listens, and until its last process has exited.
+    let living = registry::living();
+    let message = if living.iter().any(|other| other == name) {
+        tracing::debug!("cannot connect to lab `{name}`: {error}");
+        format!("lab `{name}` is starting or stopping, and accepts no commands; try again")
+    } else {
+        let running = describe_running(&living);
+        format!("no lab named `{name}` is running; {running}")
+    };
+
+    TestbedError::new(ErrorKind::NoSuchLab, message)
+}
+
+fn describe_running(names: &[String]) -> String {
+    match names {
         [] => "no lab is running (start one with `longhaul lab up MATRIX --detach`)".to_owned(),
         names => format!("running: {}", names.join(", ")),
     }
