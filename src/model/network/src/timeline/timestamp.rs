@@ -39,6 +39,11 @@ impl Timestamp {
             Ok(ns) if digits == 19 && scale == 1 => ns,
             _ => parse_nanos(text, scale)?,
         };
+
+        // No clock is past the year 2554, so this is something else, such as `20261121100000`.
+        if ns > u128::from(u64::MAX) {
+            return Err(TimeOffsetError::TooLate(text.to_owned()));
+        }
         Ok(if ns >= FIRST_CLOCK_SECOND * 1_000_000_000 {
             Self::Clock(ns)
         } else {
@@ -75,6 +80,13 @@ fn date(text: &str) -> Option<u128> {
     u128::try_from(ns - i128::from(east) * 60_000_000_000).ok()
 }
 
+/// Returns `true` if a valid timestamp has a time of day, but no zone.
+pub(super) fn lacks_zone(text: &str) -> bool {
+    text.get(10..).is_some_and(|time| {
+        time.contains(':') && split_zone(time).is_some_and(|(rest, _)| rest == time)
+    })
+}
+
 /// Splits a time of day from its zone, given in minutes east of UTC.
 fn split_zone(time: &str) -> Option<(&str, i32)> {
     if let Some(time) = ["Z", "z", "UTC", "GMT"]
@@ -90,8 +102,8 @@ fn split_zone(time: &str) -> Option<(&str, i32)> {
     let digits: String = zone.chars().skip(1).filter(|c| *c != ':').collect();
     let number: i32 = digits.parse().ok()?;
     let minutes = match digits.len() {
-        2 => number * 60,
-        4 => number / 100 * 60 + number % 100,
+        2 if number < 24 => number * 60,
+        4 if number < 2400 && number % 100 < 60 => number / 100 * 60 + number % 100,
         _ => return None,
     };
     let east = if zone.starts_with('+') { 1 } else { -1 };
@@ -137,6 +149,10 @@ mod tests {
             "14.11.2023",
             "2023-11-14 10:00 CET",
             "2023-11-14é",
+            "2023-11-14 10:00+25:00",
+            "2023-11-14 10:00+01:60",
+            "20231114100000",
+            "202311141000",
         ] {
             assert!(Timestamp::parse(text, None).is_err(), "{text}");
         }

@@ -42,6 +42,7 @@ pub(super) struct TraceSummary {
     pub(super) names: Vec<NodeName>,
     pub(super) base: Option<String>,
     pub(super) has_round_trips: bool,
+    pub(super) has_times_without_zone: bool,
     pub(super) notes: Vec<String>,
     /// These alone cover only the selected lines.
     pub(super) gap_notes: Vec<String>,
@@ -57,6 +58,7 @@ impl TraceSummary {
             notes: reader.remarks(header),
             gap_notes: reader.gap_notes(header),
             has_round_trips: reader.has_round_trips,
+            has_times_without_zone: reader.has_times_without_zone,
             names: reader.name_index.into_names(),
             base: reader.base,
             empty_rates: reader.empty_rates,

@@ -79,6 +79,7 @@ pub(super) struct TraceReader<'s> {
     /// The cause of an outage that a comment states for the next line.
     cause: Option<OutageCause>,
     pub(super) has_round_trips: bool,
+    pub(super) has_times_without_zone: bool,
     is_jitter_deviation: bool,
     /// The first line and the number of the missing samples, by column.
     gaps: BTreeMap<usize, (u64, usize)>,
@@ -131,6 +132,7 @@ impl<'s> TraceReader<'s> {
             latest_time: None,
             cause: None,
             has_round_trips: round_trips.is_some() || rtt.is_some(),
+            has_times_without_zone: false,
             is_jitter_deviation: jitter
                 .is_some_and(|text| !text.contains("jitter") && !text.contains("varia")),
             gaps: BTreeMap::new(),
@@ -329,7 +331,11 @@ impl<'s> TraceReader<'s> {
         Ok(Some(rule))
     }
 
-    fn link_line(&self, row: &Row, target: PathRule) -> Result<(Timestamp, TraceLine), CellError> {
+    fn link_line(
+        &mut self,
+        row: &Row,
+        target: PathRule,
+    ) -> Result<(Timestamp, TraceLine), CellError> {
         let named = self.links.link().or(self.links.node());
         self.check_width(row, named.map(|column| column.index))
             .map_err(|problem| (None, problem))?;

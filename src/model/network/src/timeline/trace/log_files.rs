@@ -122,7 +122,13 @@ pub fn scan_logs(
 }
 
 impl LogScan {
-    pub(super) fn new((trace, summary): (TraceScan, TraceSummary)) -> Self {
+    pub(super) fn new((mut trace, summary): (TraceScan, TraceSummary)) -> Self {
+        if summary.has_times_without_zone {
+            let note = "times without a zone are read as UTC; if they are local, add offsets such \
+                        as +01:00";
+            trace.notes.push(note.to_owned());
+        }
+
         Self {
             trace,
             has_round_trips: summary.has_round_trips,

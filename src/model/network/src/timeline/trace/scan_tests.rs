@@ -7,7 +7,8 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
-use super::{TraceInput, TraceOptions, TraceSample, TraceScan};
+use super::log_files::LogScan;
+use super::{TimeBound, TraceInput, TraceOptions, TraceSample, TraceScan};
 use longhaul_core::units::{Delay, write_moment};
 
 const SHORT: &str = "time,from,to,delay_ms,loss\n";
@@ -274,4 +275,47 @@ fn recording_from_a_spreadsheet_gets_the_error_of_a_trace() {
         .medians(&options(""))
         .unwrap_err();
     assert!(error.to_string().contains("# decimal: comma"), "{error}");
+}
+
+#[test]
+fn long_duration_is_not_a_unix_time() {
+    let count = |words| scan(TraceInput::from_text(YEARS), words).unwrap().0.len();
+    for words in ["since=12000d", "since=20800d", "since=30000dago"] {
+        assert_eq!(count(words), 8, "{words}");
+    }
+    assert_eq!(count("since=1794924000s"), 3);
+}
+
+#[test]
+fn compact_dates_are_not_read_as_seconds() {
+    for text in ["20261117", "202611171400", "20261117140000"] {
+        let error = text.parse::<TimeBound>().unwrap_err().to_string();
+        assert!(error.contains("write a date such as"), "{error}");
+    }
+
+    let text = format!("{SHORT}20261117140000,a,b,4.000,0%\n");
+    for input in [TraceInput::from_text(&text), TraceInput::Table(&text)] {
+        let error = scan(input, "").unwrap_err();
+        assert!(error.contains("`20261117140000` is not a time"), "{error}");
+    }
+}
+
+#[test]
+fn log_notes_times_without_a_zone() {
+    for (time, has_note) in [
+        ("2026-11-17 14:00:00", true),
+        ("2026-11-17T14:00", true),
+        ("2026-11-17T14:00:00Z", false),
+        ("2026-11-17 14:00 UTC", false),
+        ("2026-11-17 14:00-00:00", false),
+        ("2026-11-17", false),
+        ("1794924000.125", false),
+    ] {
+        let text = format!("{SHORT}{time},a,b,4.000,0%\n");
+        for input in [TraceInput::from_text(&text), TraceInput::Table(&text)] {
+            let scanned = input.scan_with_summary(&options(""), &mut |_| {}).unwrap();
+            let notes = LogScan::new(scanned).trace.notes.concat();
+            assert_eq!(notes.contains("read as UTC"), has_note, "{time}: {notes}");
+        }
+    }
 }

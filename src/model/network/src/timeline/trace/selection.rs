@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::timeline::timestamp::Timestamp;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::topology::{NameError, NodeName, lookup};
+use longhaul_core::units::parse_time;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SelectionError {
@@ -140,9 +141,12 @@ impl FromStr for TimeBound {
         let text = text.trim();
         let age = text.strip_suffix("ago");
         let kind = match (Timestamp::parse(age.unwrap_or(text), None), age) {
-            (Ok(Timestamp::Clock(ns)), None) => BoundKind::Date(ns),
-            (Ok(Timestamp::Since(ns)), None) => BoundKind::Duration(ns),
-            (Ok(Timestamp::Since(ns)), Some(_)) => BoundKind::Ago(ns),
+            _ if is_compact_date(text) => return Err(SelectionError::Time(excerpt(text))),
+            (Ok(Timestamp::Clock(ns)), None) if !is_duration(text) => BoundKind::Date(ns),
+            (Ok(time), None) => BoundKind::Duration(time.nanos()),
+            (Ok(time), Some(age)) if is_duration(age) || !time.is_clock() => {
+                BoundKind::Ago(time.nanos())
+            }
             _ if text == "now" => BoundKind::Ago(0),
             _ => return Err(SelectionError::Time(excerpt(text))),
         };
@@ -151,6 +155,20 @@ impl FromStr for TimeBound {
             kind,
         })
     }
+}
+
+/// Returns `true` for a date such as `20261117`, which would otherwise count as seconds.
+fn is_compact_date(text: &str) -> bool {
+    let number = text.parse::<u32>().unwrap_or_default();
+    let (year, month, day) = (number / 10_000, number / 100 % 100, number % 100);
+    (2000..2100).contains(&year) && (1..=12).contains(&month) && (1..=31).contains(&day)
+}
+
+/// Returns `true` for a duration such as `20000d`, but not for a Unix time such as `1700000000s`.
+fn is_duration(text: &str) -> bool {
+    const UNIX_TIME_DIGITS: usize = 10;
+    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
+    digits < UNIX_TIME_DIGITS && parse_time(text, None).is_ok()
 }
 
 impl fmt::Display for TimeBound {

@@ -1,7 +1,8 @@
 //! Parses the times, durations and quantities in the cells of a trace.
 
 use super::TraceReader;
-use crate::timeline::timestamp::Timestamp;
+use crate::timeline::TimeOffsetError;
+use crate::timeline::timestamp::{Timestamp, lacks_zone};
 use crate::timeline::trace::path_values::is_zero;
 use crate::timeline::trace_error::TraceErrorKind;
 use longhaul_core::units::{DeclaredUnit, DelayUnit, Span, scaled_decimal};
@@ -10,17 +11,21 @@ use longhaul_matrix::MAX_DELAY;
 use longhaul_sheet::{ColumnMeaning, Row};
 
 impl TraceReader<'_> {
-    pub(super) fn when(&self, row: &Row) -> Result<Timestamp, TraceErrorKind> {
+    pub(super) fn when(&mut self, row: &Row) -> Result<Timestamp, TraceErrorKind> {
         let (text, unit) = self.cell(row, ColumnMeaning::Time)?.unwrap_or_default();
         let scale = unit.and_then(DeclaredUnit::time).map(DelayUnit::nanos);
         let when = match Timestamp::parse(&text, scale) {
             Ok(when) => when,
-            Err(_) if text.contains([':', '/']) => {
+            Err(error)
+                if text.contains([':', '/']) || matches!(error, TimeOffsetError::TooLate(_)) =>
+            {
                 return Err(TraceErrorKind::Clock(text.into_owned()));
             }
             Err(error) => return Err(error.into()),
         };
+
         let Some((start, from)) = &self.start else {
+            self.has_times_without_zone |= lacks_zone(&text);
             return Ok(when);
         };
         match when.nanos().checked_sub(from.nanos()) {
