@@ -49,8 +49,7 @@ pub(super) fn no_incidents(history: &History) -> Option<String> {
         return None;
     }
 
-    let most = history.paths.iter().map(measured_samples).max();
-    Some(match most.unwrap_or(0) {
+    Some(match most_samples(history) {
         _ if !history.is_measured => {
             "This trace lists changes rather than periodic measurements, so it has no incidents."
                 .to_owned()
@@ -70,6 +69,9 @@ pub(super) fn verdict(history: &History) -> Option<String> {
     let count = history.wrong_incidents().count();
     let wrong = counted(count, "incident");
     let verdict = match (history.recency, count) {
+        (Recency::Live, 0) if most_samples(history) < MIN_SAMPLES => {
+            "OK so far: no outage or loss now; too few samples to judge the delays".to_owned()
+        }
         (Recency::Live, 0) => "OK: nothing is wrong now".to_owned(),
         (Recency::Live, _) => format!("WRONG NOW: {wrong}, marked with !"),
         (Recency::Past, 0) => "nothing was wrong at the end of this period".to_owned(),
@@ -89,6 +91,12 @@ pub(super) fn verdict(history: &History) -> Option<String> {
         }
     };
     history.is_measured.then_some(verdict)
+}
+
+/// Returns the highest number of measured samples that a path has.
+fn most_samples(history: &History) -> u64 {
+    let counts = history.paths.iter().map(measured_samples);
+    counts.max().unwrap_or(0)
 }
 
 fn measured_samples(path: &PathHistory) -> u64 {

@@ -221,8 +221,11 @@ fn brief_peak_does_not_flatten_another_incident() {
 
 #[test]
 fn single_sample_is_drawn_but_not_judged() {
-    let history = history(2, [sample(0, 20)]);
-    assert!(summary(&history, "day.csv").contains("Too few samples"));
+    let mut history = history(2, [sample(0, 20)]);
+    history.recency = crate::recording::Recency::Live;
+    let text = summary(&history, "day.csv");
+    assert!(text.contains("Too few samples"), "{text}");
+    assert!(text.contains("OK so far: no outage or loss"), "{text}");
     assert_eq!(
         shapes(&picture(&history, "Delay", "day"), "median").len(),
         1
