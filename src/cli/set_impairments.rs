@@ -23,7 +23,7 @@ use super::timed_change::{ChangeDurationArgs, change_notes, closing};
 use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::{Message, results};
-use longhaul_core::topology::Node;
+use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_formats::{ReadOptions, read_bytes};
 use longhaul_netns::wrapper_lab::is_wrapper;
 use longhaul_network::intended::{
@@ -322,18 +322,19 @@ fn keeps_reverse_changes(outcome: &RuleEditOutcome) -> bool {
         .iter()
         .map(|path| (path.from, path.to))
         .collect();
-    outcome
-        .paths
-        .iter()
-        .filter(|path| !selected.contains(&(path.to, path.from)))
-        .any(|path| {
-            let (_, row) = &outcome.rows[path.to];
-            let sender = &outcome.nodes[path.from];
-            let now = row.to_node(sender);
-            // A total loss may be a partition, which `--clear` does not end.
-            now.all.expected_loss() < 1.0
-                && describe(&now) != describe(&row.as_applied().to_node(sender))
-        })
+    // A total loss may be a partition or a failed link, which `--clear` of a path does not end.
+    let may_be_cut = outcome.rules.partitions().next().is_some() || outcome.topologies().is_some();
+    let is_changed = |from: NodeIndex, to: NodeIndex| {
+        let (_, row) = &outcome.rows[from];
+        let receiver = &outcome.nodes[to];
+        let now = row.to_node(receiver);
+        !(may_be_cut && now.all.expected_loss() >= 1.0)
+            && describe(&now) != describe(&row.as_applied().to_node(receiver))
+    };
+
+    selected.iter().any(|&(from, to)| {
+        is_changed(to, from) && !(selected.contains(&(to, from)) && is_changed(from, to))
+    })
 }
 
 /// Returns `true` if the link or any of the paths that were set loses packets.

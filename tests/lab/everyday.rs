@@ -221,6 +221,20 @@ fn clear_names_changes_that_remain_in_the_other_direction() {
         );
     }
 
+    // In both cases, a rule of the other node remains on the path to n1.
+    for (changes, undo) in [
+        (&["n2 --loss 100%"][..], "n1 n2"),
+        (&["n2 --rtt 200ms", "n1 --rtt 300ms"], "n1"),
+    ] {
+        let set = |words: &str| user.run(&Vec::from_iter(format!("set {words}").split(' ')));
+        for change in changes {
+            assert!(set(change).status.success(), "{change}");
+        }
+        let notes = String::from_utf8(set(&format!("{undo} --clear")).stderr).unwrap();
+        assert!(notes.contains("other direction"), "{changes:?}: {notes}");
+        user.succeed(&["set", "--clear"]);
+    }
+
     user.succeed(&["set", "n1", "--profile", "3g", "--rtt", "9ms"]);
     user.succeed(&["set", "n1", "--clear"]);
     let status = user.succeed(&["status"]);
