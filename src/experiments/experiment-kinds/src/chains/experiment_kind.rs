@@ -170,7 +170,7 @@ impl Scenario for ChainsScenario {
         let policy = trial.strategy.policy.name;
         let policy = chains::find(policy)
             .ok_or_else(|| format!("`{policy}` is not a policy for service chains"))?;
-        Ok(simulate::simulate(self, policy, trial, clock))
+        simulate::simulate(self, policy, trial, clock)
     }
 
     fn simulate_program(

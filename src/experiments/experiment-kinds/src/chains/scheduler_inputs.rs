@@ -200,15 +200,16 @@ pub(super) fn choice_time(
 }
 
 /// Measures how long a central decision takes for one request when all replicas have capacity.
+/// Returns `None` for an assumed time, and fails if no route meets the plan's latency bound.
 pub(super) fn decision_time(
     plan: &ChainsScenario,
     costs: &ReplicaCosts,
     delays: &[Vec<Span>],
     solver: Solver,
     clock: TrialClock,
-) -> Option<Span> {
+) -> Result<Option<Span>, String> {
     let solve = match solver {
-        Solver::Assumed => return None,
+        Solver::Assumed => return Ok(None),
         Solver::Labels => label_setting::solve,
         Solver::Milp => integer_program::solve,
     };
@@ -234,11 +235,15 @@ pub(super) fn decision_time(
         let begun = clock().elapsed;
         let found = solve(&chain);
         let took = clock().elapsed.saturating_sub(begun);
-        if found.is_some() {
-            fastest = Some(fastest.map_or(took, |fastest| fastest.min(took)));
+        if found.is_none() {
+            return Err(format!(
+                "the solver finds no route within {}; raise `chains.within`",
+                plan.within
+            ));
         }
+        fastest = Some(fastest.map_or(took, |fastest| fastest.min(took)));
     }
-    fastest
+    Ok(fastest)
 }
 
 /// Returns the micrograms of carbon dioxide that one service call emits in a region.

@@ -98,7 +98,7 @@ pub(super) fn simulate(
     policy: &Policy,
     trial: &Trial,
     clock: TrialClock,
-) -> SimulationResult {
+) -> Result<SimulationResult, String> {
     let parameters = &trial.strategy.parameters;
     let network = network(plan, trial);
     let delays = delays(&network);
@@ -109,7 +109,7 @@ pub(super) fn simulate(
     let mut schedulers = 1;
     match &mut place {
         Place::Central(central) => {
-            measured = decision_time(plan, &costs, &delays, central.solver, clock);
+            measured = decision_time(plan, &costs, &delays, central.solver, clock)?;
             central.takes = measured.unwrap_or(central.takes);
             schedulers = central.schedulers;
         }
@@ -125,7 +125,7 @@ pub(super) fn simulate(
     let selector = HostSelector::Policy(chooser);
     let mut world = ChainSimulation::new(plan, trial, network, place, selector);
     world.run();
-    world.simulated(schedulers, measured)
+    Ok(world.simulated(schedulers, measured))
 }
 
 /// Runs a trial in which an external program chooses the hosts.

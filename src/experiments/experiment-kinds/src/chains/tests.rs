@@ -79,6 +79,27 @@ fn load_that_overwhelms_a_central_scheduler_spares_sidecars() {
     assert!(run_at_rate("sidecars", 600).metrics["makespan"] < 590.0);
 }
 
+/// Ten hops of 600 µs take 6 ms.
+#[test]
+fn solver_without_a_route_fails_the_trial() {
+    for (within, expected) in [
+        ("7ms", Ok(true)),
+        (
+            "5ms",
+            Err("the solver finds no route within 5ms; raise `chains.within`".to_owned()),
+        ),
+    ] {
+        let chains = format!("  load: {{rate: 1/s}}\n  duration: 10s\n  within: {within}\n");
+        let plan = load("central, parameters: {solver: labels}", &chains).unwrap();
+        let trial = plan.trials().next().unwrap();
+
+        let scenario = &trial.point.scenario;
+        let result = scenario.simulate(&trial, &TrialClockReading::default);
+        let is_measured = result.map(|result| result.outcome.clocked.contains_key("decision"));
+        assert_eq!(is_measured, expected, "{within}");
+    }
+}
+
 fn run_at_rate(strategy: &str, rate: u32) -> TrialOutcome {
     run(
         strategy,
