@@ -49,6 +49,7 @@ pub(super) struct ParsedLine {
 }
 
 /// Parser state for a trace file.
+#[expect(clippy::struct_excessive_bools)] // The properties are independent of each other.
 pub(super) struct TraceReader<'s> {
     sheet: &'s Sheet<'s>,
     /// The path or link of all lines, if they name none.
