@@ -226,10 +226,6 @@ impl<'s> TraceReader<'s> {
         Ok(())
     }
 
-    pub(super) fn note_cause(&mut self, comment: &str) {
-        self.cause = OutageCause::from_comment(comment);
-    }
-
     pub(super) fn line(&mut self, row: &Row) -> Result<ParsedLine, TraceError> {
         self.apply_notes_before(row.line)?;
         let (when, line) = self

@@ -3,6 +3,7 @@
 use super::{ParsedLine, TraceReader};
 use crate::timeline::timestamp::{Timestamp, lacks_zone};
 use crate::timeline::trace::{PathLine, PathValues, TraceLine};
+use longhaul_core::outage_cause::OutageCause;
 use longhaul_core::units::{Delay, DelayUnit, Probability, Span, scaled_decimal};
 use longhaul_matrix::MAX_DELAY;
 use longhaul_sheet::{Row, is_missing_value};
@@ -128,6 +129,11 @@ impl TraceReader<'_> {
             is_round_trip: false,
             cause: self.cause.take(),
         })
+    }
+
+    /// Keeps the cause of an outage that a comment states for the next line.
+    pub(in crate::timeline::trace) fn note_cause(&mut self, comment: &str) {
+        self.cause = OutageCause::from_comment(comment);
     }
 
     fn recorded_time(&mut self, cell: &str) -> Option<Timestamp> {
