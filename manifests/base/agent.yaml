@@ -4,13 +4,13 @@ kind: ServiceAccount
 metadata:
   name: longhaul-agent
   namespace: longhaul
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: longhaul-agent
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [longhaul.dev]
     resources: [nodelatencies]
@@ -23,7 +23,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: longhaul-agent
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -39,7 +39,7 @@ kind: Role
 metadata:
   name: longhaul-agent
   namespace: longhaul
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
@@ -50,7 +50,7 @@ kind: RoleBinding
 metadata:
   name: longhaul-agent
   namespace: longhaul
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -66,7 +66,7 @@ kind: Service
 metadata:
   name: longhaul-agent
   namespace: longhaul
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 spec:
   clusterIP: None
   selector:
@@ -77,7 +77,7 @@ kind: DaemonSet
 metadata:
   name: longhaul-agent
   namespace: longhaul
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 spec:
   selector:
     matchLabels:
@@ -90,7 +90,7 @@ spec:
       labels:
         app.kubernetes.io/name: longhaul-agent
         app.kubernetes.io/part-of: longhaul
-        app.kubernetes.io/version: "0.8.0"
+        app.kubernetes.io/version: "0.9.0-dev"
     spec:
       serviceAccountName: longhaul-agent
       nodeSelector: {kubernetes.io/os: linux}
@@ -107,7 +107,7 @@ spec:
           - {name: net.ipv4.ping_group_range, value: "0 2147483647"}
       containers:
         - name: agent
-          image: longhaul:0.8.0
+          image: longhaul:0.9.0-dev
           imagePullPolicy: IfNotPresent
           args: [agent, --node=$(NODE_NAME), --health=9092]
           env:

@@ -4,5 +4,5 @@ metadata:
   name: longhaul
   labels:
     app.kubernetes.io/part-of: longhaul
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0-dev"
     pod-security.kubernetes.io/enforce: restricted

@@ -4,14 +4,14 @@ kind: ServiceAccount
 metadata:
   name: longhaul-refresh
   namespace: longhaul
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: longhaul-refresh
   namespace: longhaul
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
@@ -37,7 +37,7 @@ kind: RoleBinding
 metadata:
   name: longhaul-refresh
   namespace: longhaul
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -53,7 +53,7 @@ kind: ConfigMap
 metadata:
   name: longhaul-matrix
   namespace: longhaul
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 ---
 # Has metrics while the set `metrics` is installed.
 apiVersion: v1
@@ -61,7 +61,7 @@ kind: Service
 metadata:
   name: longhaul-metrics
   namespace: longhaul
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
   annotations:
     prometheus.io/port: "9100"
 spec:
@@ -75,7 +75,7 @@ kind: Deployment
 metadata:
   name: longhaul-refresh
   namespace: longhaul
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 spec:
   replicas: 1
   strategy: {type: Recreate}
@@ -87,7 +87,7 @@ spec:
       labels:
         app.kubernetes.io/name: longhaul-refresh
         app.kubernetes.io/part-of: longhaul
-        app.kubernetes.io/version: "0.8.0"
+        app.kubernetes.io/version: "0.9.0-dev"
     spec:
       serviceAccountName: longhaul-refresh
       nodeSelector: {kubernetes.io/os: linux}
@@ -103,7 +103,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: refresh
-          image: longhaul:0.8.0
+          image: longhaul:0.9.0-dev
           imagePullPolicy: IfNotPresent
           args: [refresh, --health=9092]
           env:
@@ -131,7 +131,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: longhaul-refresh
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [longhaul.dev]
     resources: [nodelatencies]
@@ -162,7 +162,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: longhaul-refresh
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole

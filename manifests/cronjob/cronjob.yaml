@@ -5,7 +5,7 @@ metadata:
   name: longhaul-cronjob
   labels:
     app.kubernetes.io/part-of: longhaul
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0-dev"
     pod-security.kubernetes.io/enforce: restricted
 ---
 apiVersion: v1
@@ -13,13 +13,13 @@ kind: ServiceAccount
 metadata:
   name: longhaul-cronjob
   namespace: longhaul-cronjob
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: longhaul-cronjob
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -34,7 +34,7 @@ kind: RoleBinding
 metadata:
   name: longhaul-cronjob
   namespace: longhaul-testbed
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -49,7 +49,7 @@ kind: PersistentVolumeClaim
 metadata:
   name: recording
   namespace: longhaul-cronjob
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 spec:
   accessModes: [ReadWriteOnce]
   resources:
@@ -60,7 +60,7 @@ kind: CronJob
 metadata:
   name: longhaul-cronjob
   namespace: longhaul-cronjob
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 spec:
   schedule: "*/5 * * * *"
   # With `Forbid`, a pod on a dead node would hold up all later runs.
@@ -75,7 +75,7 @@ spec:
           labels:
             app.kubernetes.io/name: longhaul-cronjob
             app.kubernetes.io/part-of: longhaul
-            app.kubernetes.io/version: "0.8.0"
+            app.kubernetes.io/version: "0.9.0-dev"
         spec:
           serviceAccountName: longhaul-cronjob
           nodeSelector: {kubernetes.io/os: linux}
@@ -87,7 +87,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           containers:
             - name: refresh
-              image: longhaul-cronjob:0.8.0
+              image: longhaul-cronjob:0.9.0-dev
               imagePullPolicy: IfNotPresent
               command:
                 - sh
@@ -139,7 +139,7 @@ kind: Deployment
 metadata:
   name: recording
   namespace: longhaul-cronjob
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 spec:
   replicas: 0
   selector:
@@ -150,7 +150,7 @@ spec:
       labels:
         app.kubernetes.io/name: longhaul-recording
         app.kubernetes.io/part-of: longhaul
-        app.kubernetes.io/version: "0.8.0"
+        app.kubernetes.io/version: "0.9.0-dev"
     spec:
       automountServiceAccountToken: false
       nodeSelector: {kubernetes.io/os: linux}
@@ -162,7 +162,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: shell
-          image: longhaul-cronjob:0.8.0
+          image: longhaul-cronjob:0.9.0-dev
           imagePullPolicy: IfNotPresent
           command: [sleep, "2147483647"]
           workingDir: /recording

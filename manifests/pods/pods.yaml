@@ -5,7 +5,7 @@ metadata:
   name: longhaul-pods
   labels:
     app.kubernetes.io/part-of: longhaul
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0-dev"
     # For /run/netns of the node, and SYS_ADMIN.
     pod-security.kubernetes.io/enforce: privileged
 ---
@@ -15,7 +15,7 @@ kind: ResourceQuota
 metadata:
   name: longhaul-critical
   namespace: longhaul-pods
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 spec:
   hard: {pods: 1G}
   scopeSelector:
@@ -27,13 +27,13 @@ kind: ServiceAccount
 metadata:
   name: longhaul-pods
   namespace: longhaul-pods
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: longhaul-pods
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [longhaul.dev]
     resources: [poddelays]
@@ -56,7 +56,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: longhaul-pods
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -72,7 +72,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: longhaul-pod-experimenter
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [longhaul.dev]
     resources: [poddelays]
@@ -89,7 +89,7 @@ kind: Role
 metadata:
   name: longhaul-pod-experimenter
   namespace: longhaul-pods
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [""]
     resources: [pods]
@@ -104,7 +104,7 @@ kind: DaemonSet
 metadata:
   name: longhaul-pods
   namespace: longhaul-pods
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 spec:
   selector:
     matchLabels:
@@ -117,7 +117,7 @@ spec:
       labels:
         app.kubernetes.io/name: longhaul-pods
         app.kubernetes.io/part-of: longhaul
-        app.kubernetes.io/version: "0.8.0"
+        app.kubernetes.io/version: "0.9.0-dev"
     spec:
       serviceAccountName: longhaul-pods
       nodeSelector: {kubernetes.io/os: linux}
@@ -133,7 +133,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: agent
-          image: longhaul:0.8.0
+          image: longhaul:0.9.0-dev
           imagePullPolicy: IfNotPresent
           args: [pods, --node=$(NODE_NAME)]
           env:
@@ -164,7 +164,7 @@ spec:
             limits: {memory: 2Gi}
         # Removes the delays when all processes of the agent's container have been killed at once.
         - name: guard
-          image: longhaul:0.8.0
+          image: longhaul:0.9.0-dev
           imagePullPolicy: IfNotPresent
           command: [longhaul-agent, guard, --pods]
           securityContext:

@@ -3,7 +3,7 @@ kind: RoleBinding
 metadata:
   name: longhaul-rescheduler
   namespace: default
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole

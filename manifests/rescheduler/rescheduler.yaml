@@ -5,7 +5,7 @@ metadata:
   name: longhaul-rescheduler
   labels:
     app.kubernetes.io/part-of: longhaul
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0-dev"
     pod-security.kubernetes.io/enforce: restricted
 ---
 apiVersion: v1
@@ -13,13 +13,13 @@ kind: ServiceAccount
 metadata:
   name: longhaul-rescheduler
   namespace: longhaul-rescheduler
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: longhaul-rescheduler
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [""]
     resources: [nodes, pods]
@@ -44,7 +44,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: longhaul-rescheduler
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -59,7 +59,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: longhaul-rescheduler-namespace
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [""]
     resources: [services, persistentvolumeclaims]
@@ -106,7 +106,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: longhaul-mover
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [longhaul.dev]
     resources: [podmoves, reschedulers]
@@ -121,7 +121,7 @@ kind: Role
 metadata:
   name: longhaul-rescheduler-lease
   namespace: longhaul-rescheduler
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -137,7 +137,7 @@ kind: RoleBinding
 metadata:
   name: longhaul-rescheduler-lease
   namespace: longhaul-rescheduler
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -152,7 +152,7 @@ kind: Service
 metadata:
   name: longhaul-rescheduler
   namespace: longhaul-rescheduler
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
   annotations:
     prometheus.io/scrape: "true"
     prometheus.io/port: "9100"
@@ -168,7 +168,7 @@ kind: Deployment
 metadata:
   name: longhaul-rescheduler
   namespace: longhaul-rescheduler
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 spec:
   # Only the holder of the Lease knows where pods are to go, so it must be the only endpoint of the webhook.
   replicas: 1
@@ -181,7 +181,7 @@ spec:
       labels:
         app.kubernetes.io/name: longhaul-rescheduler
         app.kubernetes.io/part-of: longhaul
-        app.kubernetes.io/version: "0.8.0"
+        app.kubernetes.io/version: "0.9.0-dev"
     spec:
       serviceAccountName: longhaul-rescheduler
       nodeSelector: {kubernetes.io/os: linux}
@@ -193,7 +193,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: rescheduler
-          image: longhaul:0.8.0
+          image: longhaul:0.9.0-dev
           imagePullPolicy: IfNotPresent
           args: [rescheduler, "--namespaces=default", --health=9092]
           env:
@@ -224,7 +224,7 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
   name: longhaul-rescheduler
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 webhooks:
   - name: pods.longhaul.dev
     admissionReviewVersions: [v1]

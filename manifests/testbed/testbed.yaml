@@ -5,7 +5,7 @@ metadata:
   name: longhaul-testbed
   labels:
     app.kubernetes.io/part-of: longhaul
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0-dev"
     # For the host's network.
     pod-security.kubernetes.io/enforce: privileged
 ---
@@ -15,7 +15,7 @@ kind: ResourceQuota
 metadata:
   name: longhaul-critical
   namespace: longhaul-testbed
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 spec:
   hard: {pods: 1G}
   scopeSelector:
@@ -27,13 +27,13 @@ kind: ServiceAccount
 metadata:
   name: longhaul-testbed
   namespace: longhaul-testbed
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: longhaul-testbed
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [longhaul.dev]
     resources: [nodedelays]
@@ -46,7 +46,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: longhaul-testbed
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -62,7 +62,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: longhaul-experimenter
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [longhaul.dev]
     resources: [nodedelays]
@@ -84,7 +84,7 @@ kind: Role
 metadata:
   name: longhaul-experimenter
   namespace: longhaul-testbed
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [""]
     resources: [pods/exec]
@@ -99,7 +99,7 @@ kind: DaemonSet
 metadata:
   name: longhaul-testbed
   namespace: longhaul-testbed
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 spec:
   selector:
     matchLabels:
@@ -112,7 +112,7 @@ spec:
       labels:
         app.kubernetes.io/name: longhaul-testbed
         app.kubernetes.io/part-of: longhaul
-        app.kubernetes.io/version: "0.8.0"
+        app.kubernetes.io/version: "0.9.0-dev"
     spec:
       serviceAccountName: longhaul-testbed
       nodeSelector: {kubernetes.io/os: linux}
@@ -127,7 +127,7 @@ spec:
         seccompProfile: {type: Unconfined}
       containers:
         - name: agent
-          image: longhaul:0.8.0
+          image: longhaul:0.9.0-dev
           imagePullPolicy: IfNotPresent
           args: [delays, --node=$(NODE_NAME)]
           env:
@@ -158,7 +158,7 @@ spec:
             limits: {memory: 512Mi}
         # Removes the delays when all processes of the agent's container have been killed at once.
         - name: guard
-          image: longhaul:0.8.0
+          image: longhaul:0.9.0-dev
           imagePullPolicy: IfNotPresent
           command: [longhaul-agent, guard]
           securityContext:

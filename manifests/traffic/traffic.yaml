@@ -5,7 +5,7 @@ metadata:
   name: longhaul-traffic
   labels:
     app.kubernetes.io/part-of: longhaul
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0-dev"
     # For /run/netns of the node, and SYS_ADMIN.
     pod-security.kubernetes.io/enforce: privileged
 ---
@@ -15,7 +15,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: longhaul-observer
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [""]
     resources: [nodes, pods]
@@ -44,7 +44,7 @@ kind: Role
 metadata:
   name: longhaul-observer
   namespace: longhaul-traffic
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [""]
     resources: [pods/proxy]
@@ -55,7 +55,7 @@ kind: RoleBinding
 metadata:
   name: longhaul-rescheduler-observer
   namespace: longhaul-traffic
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -70,7 +70,7 @@ kind: DaemonSet
 metadata:
   name: longhaul-traffic
   namespace: longhaul-traffic
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 spec:
   selector:
     matchLabels:
@@ -80,7 +80,7 @@ spec:
       labels:
         app.kubernetes.io/name: longhaul-traffic
         app.kubernetes.io/part-of: longhaul
-        app.kubernetes.io/version: "0.8.0"
+        app.kubernetes.io/version: "0.9.0-dev"
     spec:
       automountServiceAccountToken: false
       nodeSelector: {kubernetes.io/os: linux}
@@ -91,7 +91,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: agent
-          image: longhaul:0.8.0
+          image: longhaul:0.9.0-dev
           imagePullPolicy: IfNotPresent
           args: [traffic]
           env:

@@ -5,7 +5,7 @@ kind: ConfigMap
 metadata:
   name: longhaul-network-topology
   namespace: default
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 data:
   # The object.
   namespace: default
@@ -17,7 +17,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: longhaul-network-topology
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [networktopology.diktyo.x-k8s.io]
     resources: [networktopologies]
@@ -32,7 +32,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: longhaul-network-topology
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole

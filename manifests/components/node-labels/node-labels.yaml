@@ -4,4 +4,4 @@ kind: ConfigMap
 metadata:
   name: longhaul-node-labels
   namespace: default
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}

@@ -5,7 +5,7 @@ metadata:
   name: longhaul-proxy
   labels:
     app.kubernetes.io/part-of: longhaul
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0-dev"
     pod-security.kubernetes.io/enforce: restricted
 ---
 # Some clusters have such pods only where a quota allows them.
@@ -14,7 +14,7 @@ kind: ResourceQuota
 metadata:
   name: longhaul-critical
   namespace: longhaul-proxy
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 spec:
   hard: {pods: 1G}
   scopeSelector:
@@ -26,13 +26,13 @@ kind: ServiceAccount
 metadata:
   name: longhaul-proxy
   namespace: longhaul-proxy
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: longhaul-proxy
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
@@ -46,7 +46,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: longhaul-proxy
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -68,7 +68,7 @@ metadata:
   namespace: longhaul-proxy
   labels:
     app.kubernetes.io/part-of: longhaul
-    app.kubernetes.io/version: "0.8.0"
+    app.kubernetes.io/version: "0.9.0-dev"
     # By its addresses the proxies find each other, to measure how far the nodes are.
     longhaul.dev/qos: proxies
 spec:
@@ -83,7 +83,7 @@ kind: DaemonSet
 metadata:
   name: longhaul-proxy
   namespace: longhaul-proxy
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.8.0"}
+  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
 spec:
   selector:
     matchLabels:
@@ -98,7 +98,7 @@ spec:
       labels:
         app.kubernetes.io/name: longhaul-proxy
         app.kubernetes.io/part-of: longhaul
-        app.kubernetes.io/version: "0.8.0"
+        app.kubernetes.io/version: "0.9.0-dev"
     spec:
       serviceAccountName: longhaul-proxy
       nodeSelector: {kubernetes.io/os: linux}
@@ -112,7 +112,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: proxy
-          image: longhaul:0.8.0
+          image: longhaul:0.9.0-dev
           imagePullPolicy: IfNotPresent
           args: [proxy, --folder=/files, --health=9092]
           env:
