@@ -3,5 +3,5 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    longhaul::cli::main()
+    longhaul::cli().main()
 }

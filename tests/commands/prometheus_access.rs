@@ -157,7 +157,7 @@ fn rescheduler_takes_credentials_only_from_a_secret() {
     let deployment = text
         .split("\n---\n")
         .find(|text| text.contains("\nkind: Deployment"));
-    let deployment: Value = longhaul::yaml::parse(deployment.unwrap().as_bytes()).unwrap();
+    let deployment: Value = longhaul_core::yaml::parse(deployment.unwrap().as_bytes()).unwrap();
     let pod = &deployment["spec"]["template"]["spec"];
     assert_eq!(pod["volumes"][0]["secret"]["secretName"], "login");
     let mount = &pod["containers"][0]["volumeMounts"][0];

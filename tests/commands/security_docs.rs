@@ -30,7 +30,7 @@ fn objects() -> Vec<Value> {
             .unwrap();
         assert!(output.status.success(), "{output:?}");
         for object in String::from_utf8(output.stdout).unwrap().split("\n---\n") {
-            objects.push(longhaul::yaml::parse(object.as_bytes()).unwrap());
+            objects.push(longhaul_core::yaml::parse(object.as_bytes()).unwrap());
         }
     }
     objects

@@ -175,12 +175,6 @@ impl MatrixSource {
     pub fn source_name(&self) -> String {
         self.file().display().to_string()
     }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `source_name`")]
-    pub fn place(&self) -> String {
-        self.source_name()
-    }
 }
 
 /// Options for tables that do not say everything themselves.

@@ -30,7 +30,6 @@ const LAYERS: &[&str] = &[
     "campaign",
     "search",
     "session",
-    "compat",
 ];
 
 /// Forbids a module to use a later one, or anything that the crate's root might re-export.

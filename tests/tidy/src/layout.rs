@@ -18,7 +18,7 @@ const LAYERS: [&str; 8] = [
 ];
 
 /// The folders of `src/` that hold modules of the package `longhaul`.
-const MODULES: [&str; 3] = ["cli", "compat", "facade"];
+const MODULES: [&str; 1] = ["cli"];
 
 /// A crate in `src/LAYER/`.
 pub(crate) struct Crate {

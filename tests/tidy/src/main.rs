@@ -4,7 +4,6 @@ mod builds;
 mod layers;
 mod layout;
 mod paths;
-mod released;
 mod rules;
 mod source;
 
@@ -27,10 +26,8 @@ const RULES: [Rule; 4] = [
     rules::skips,
     rules::unfinished,
 ];
-const PRODUCT_RULES: [Rule; 7] = [
+const PRODUCT_RULES: [Rule; 5] = [
     layers::experiment_layers,
-    released::compat_imports,
-    released::named_exports,
     rules::child_processes,
     rules::file_length,
     rules::messages,
@@ -175,51 +172,6 @@ fn rejects_vague_file_names() {
         "src/common/mod.rs",
         "",
         &["src/common/mod.rs:1: `common` does not describe the contents"],
-    );
-}
-
-#[test]
-fn only_the_facade_imports_compat() {
-    let rule = released::compat_imports;
-    for (path, item) in [
-        (
-            "src/testbeds/testbed/src/a.rs",
-            "longhaul_network::compat::Row",
-        ),
-        ("src/model/network/src/lib.rs", "compat::Row"),
-        ("src/cli/a.rs", "crate::shaping::Row"),
-    ] {
-        let text = format!("use {item};");
-        let expected = format!("{path}:1: {item} is the released API; import the engine's item");
-        assert_findings(rule, path, &text, &[&expected]);
-        for allowed in ["src/facade/a.rs", "src/compat/a.rs", "src/a/src/compat.rs"] {
-            assert_findings(rule, allowed, &text, &[]);
-        }
-    }
-    assert_findings(rule, "src/cli/a.rs", "use super::print;", &[]);
-    assert_findings(rule, "src/a/src/lib.rs", "pub mod compat;", &[]);
-}
-
-#[test]
-fn facade_exports_items_by_name() {
-    let rule = released::named_exports;
-    for export in [
-        "longhaul_sim::*",
-        "longhaul_sim as sim",
-        "longhaul_sim::{self as sim, Fifo}",
-        "longhaul_core::units",
-        "longhaul_external_policies::balancing_protocol",
-        "longhaul_netns::{Lab, addressing}",
-    ] {
-        let expected = ["src/lib.rs:1: export each item by name"];
-        assert_findings(rule, "src/lib.rs", &format!("pub use {export};"), &expected);
-    }
-    // `diff` is a function in a private module of the same name.
-    assert_findings(
-        rule,
-        "src/facade/a.rs",
-        "pub use longhaul_shaping::{Key, diff};",
-        &[],
     );
 }
 

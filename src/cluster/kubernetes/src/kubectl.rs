@@ -29,7 +29,6 @@ pub(crate) const TESTBED: &str = "longhaul-testbed";
 /// Name of the agent container in the pods of the testbed and of the agents that delay pods.
 const CONTAINER: &str = "agent";
 /// Default timeout for a `kubectl` command.
-#[doc(hidden)]
 pub const TIMEOUT: Duration = Duration::from_secs(40);
 /// Maximum age at which a pod counts as starting, and the timeout for waiting for it.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
@@ -162,7 +161,6 @@ impl Kubectl {
 
     /// Reads the measurements between `nodes`, or between all nodes. Also returns the names of the
     /// objects that cannot be parsed.
-    #[doc(hidden)]
     pub fn measurements(
         &self,
         nodes: Option<&BTreeSet<String>>,
@@ -191,7 +189,6 @@ impl Kubectl {
     }
 
     /// Returns the names of the nodes that match a label selector. Fails if there are none.
-    #[doc(hidden)]
     pub fn selected_nodes(&self, selector: &str) -> Result<BTreeSet<String>, KubectlError> {
         let nodes = self.nodes(Some(selector))?;
         if nodes.is_empty() {
@@ -378,7 +375,6 @@ impl Kubectl {
     }
 
     /// Returns the program with the options that choose the cluster.
-    #[doc(hidden)]
     pub fn command(&self) -> Command {
         let mut command = Command::new(self.program());
         command.args(&self.arguments);
@@ -390,7 +386,6 @@ impl Kubectl {
     }
 
     /// Runs `kubectl` with `args` and returns its standard output.
-    #[doc(hidden)]
     pub fn run(&self, args: &[&str], input: Option<String>) -> Result<Vec<u8>, KubectlError> {
         let program = self.program().to_owned();
         let timeout = self.timeout.unwrap_or(TIMEOUT);

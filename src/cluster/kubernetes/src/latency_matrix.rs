@@ -89,7 +89,6 @@ pub fn latencies(objects: &[LatenciesObject], now: SystemTime) -> ClusterLatenci
 }
 
 /// Returns the matrix of those nodes between which every path has its own answered probes.
-#[doc(hidden)]
 pub fn measured_matrix(found: &ClusterLatencies) -> Option<DelayMatrix> {
     let medians = medians(&found.rounds);
     let names = found.matrix.as_ref()?.names().iter().map(NodeName::as_str);

@@ -22,7 +22,6 @@ pub mod cluster;
 mod cluster_ip_delays;
 #[cfg(feature = "cluster")]
 mod connectivity_monitor;
-#[doc(hidden)]
 pub mod cron_job;
 mod delay_changes;
 mod delay_lifetime;
@@ -43,7 +42,6 @@ mod pod_delays_state;
 mod pod_delays_validation;
 mod pod_discovery;
 mod pod_networks;
-#[doc(hidden)]
 pub mod pod_options;
 #[cfg(feature = "cluster")]
 mod pod_start_sync;
@@ -51,7 +49,6 @@ mod pod_start_sync;
 mod proxy_files;
 #[cfg(feature = "cluster")]
 mod qos_labels;
-#[doc(hidden)]
 pub mod recorded_paths;
 mod region_pod;
 #[cfg(feature = "cluster")]
@@ -61,9 +58,7 @@ mod schema_tests;
 mod serde_units;
 mod service_ports;
 mod spec_parsing;
-#[doc(hidden)]
 pub mod testbeds;
-#[doc(hidden)]
 pub mod workloads;
 #[cfg(feature = "cluster")]
 mod zone_latencies;
@@ -83,8 +78,6 @@ pub use node_latencies::{
     NodeLatenciesSpec, NodeLatenciesStatus, PLURAL, PathLatency, Peer, VERSION, read_row,
 };
 pub use node_timeline::NodeTimeline;
-#[allow(deprecated)]
-pub use peer_selection::MAX_WHOLE;
 pub use peer_selection::{MAX_FULL_MESH_NODES, MeasuringAgent, peers_of};
 pub use pod_delays::{
     NodeState, POD_DELAYS_KIND, POD_DELAYS_NAME, POD_DELAYS_PLURAL, PodDelaysSpec, PodDelaysStatus,

@@ -10,9 +10,6 @@ use longhaul_core::units::Span;
 /// Size of the largest cluster that is measured as a full mesh and whose matrix fits into a
 /// `ConfigMap`.
 pub const MAX_FULL_MESH_NODES: usize = 300;
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `MAX_FULL_MESH_NODES`")]
-pub const MAX_WHOLE: usize = MAX_FULL_MESH_NODES;
 /// Number of peers that a node measures on each side of itself in the ring of nodes sorted by name.
 /// Applies to clusters too large for a full mesh.
 const PEERS_PER_SIDE: usize = 32;

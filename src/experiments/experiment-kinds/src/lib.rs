@@ -13,8 +13,6 @@
 
 pub mod balancing;
 pub mod chains;
-#[doc(hidden)]
-pub mod compat;
 pub mod domains;
 mod drawn_order;
 mod latency_distribution;

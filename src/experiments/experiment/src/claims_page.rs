@@ -63,7 +63,6 @@ pub fn page(runs: &[JudgedRun]) -> String {
 }
 
 /// Renders the page with the Markdown `intro` below the title.
-#[doc(hidden)]
 pub fn page_with_intro(runs: &[JudgedRun], intro: &str) -> String {
     let mut papers = papers(runs);
     let own = papers.remove(&None);
@@ -255,7 +254,6 @@ impl ClaimRow<'_> {
 }
 
 /// Escapes text for a Markdown table cell.
-#[doc(hidden)]
 pub fn cell(text: &str) -> String {
     // Escape brackets only if they could form a link, so that intervals stay readable.
     let may_link = text.contains("](") || text.contains("][");

@@ -50,13 +50,11 @@ pub trait ExperimentKind: Sync {
     }
 
     /// Returns `true` if plans of this kind may have `faults`.
-    #[doc(hidden)]
     fn draws_faults(&self) -> bool {
         false
     }
 
     /// Returns `true` if the simulation delays messages according to the rates of paths.
-    #[doc(hidden)]
     fn simulates_rates(&self) -> bool {
         false
     }

@@ -20,8 +20,7 @@
 //! 8. `campaign` splits and merges runs, and [`search`] replays and shrinks failures.
 //! 9. `session` combines all of these into the work of `longhaul run`.
 //!
-//! Plain values, such as a [`trial_outcome::TrialOutcome`], come before the first layer. `compat`
-//! holds the released API, and comes after the last.
+//! Plain values, such as a [`trial_outcome::TrialOutcome`], come before the first layer.
 //!
 //! # Example
 //!
@@ -49,11 +48,8 @@
 //! # anyhow::Ok(())
 //! ```
 
-#[doc(hidden)]
 pub mod campaign;
 pub mod claims_page;
-#[doc(hidden)]
-pub mod compat;
 pub mod execute;
 pub mod failure_reason;
 mod folder_listing;
@@ -69,12 +65,9 @@ pub mod report;
 pub mod result_table;
 pub mod run;
 pub mod search;
-#[doc(hidden)]
 pub mod session;
 pub mod time_scale;
-#[doc(hidden)]
 pub mod traces_file;
-#[doc(hidden)]
 pub mod traces_fit;
 pub mod trial_outcome;
 pub mod trials;

@@ -40,7 +40,6 @@ impl MetricValidity {
 
 /// The events that can give a metric a bad value, such as the migrations that can be lost. A claim
 /// on the metric is unclear without any of them.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Occasions {
     /// The metrics of which at least one is positive if there was such an event.

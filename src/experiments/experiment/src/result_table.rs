@@ -49,12 +49,6 @@ impl ResultTable {
         }
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_rows`")]
-    pub fn of<R: TableRow>(rows: impl IntoIterator<Item = R>) -> Self {
-        Self::from_rows(rows)
-    }
-
     /// Deserializes the rows. Fails if a column is missing or a cell is malformed.
     pub fn read<R: TableRow>(&self) -> csv::Result<Vec<R>> {
         let columns = csv::StringRecord::from(&self.columns[..]);

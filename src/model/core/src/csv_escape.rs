@@ -11,22 +11,10 @@ pub fn escape_formula(text: &str) -> Cow<'_, str> {
     }
 }
 
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `escape_formula`")]
-pub fn shielded(text: &str) -> Cow<'_, str> {
-    escape_formula(text)
-}
-
 pub fn unescape_formula(cell: &str) -> &str {
     cell.strip_prefix('\'')
         .filter(|text| is_formula(text))
         .unwrap_or(cell)
-}
-
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `unescape_formula`")]
-pub fn unshielded(cell: &str) -> &str {
-    unescape_formula(cell)
 }
 
 /// Returns `true` if `text` is a formula, ignoring leading apostrophes.

@@ -17,42 +17,31 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-#[doc(hidden)]
 pub mod child;
 pub mod csv_escape;
-#[doc(hidden)]
 pub mod decode;
-#[doc(hidden)]
 pub mod file_kind;
 pub mod formats;
 pub mod host_info;
 #[cfg(feature = "program")]
 mod host_user_lookup;
-#[doc(hidden)]
 pub mod json;
 pub mod limited_reader;
 pub mod log;
-#[doc(hidden)]
 pub mod message;
-#[doc(hidden)]
 pub mod name_lookup;
-#[doc(hidden)]
 pub mod outage_cause;
 pub mod percentiles;
-#[doc(hidden)]
 pub mod processes;
 pub mod program;
 pub mod random;
-#[doc(hidden)]
 pub mod remedy;
-#[doc(hidden)]
 pub mod routing;
 pub mod sanitize;
 #[cfg(feature = "schema")]
 pub mod schema;
 pub mod shell_quoting;
 pub mod storage;
-#[doc(hidden)]
 pub mod sync;
 pub mod terminal;
 pub mod text_decoding;

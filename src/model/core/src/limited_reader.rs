@@ -11,16 +11,8 @@ use crate::text_decoding::{TextDecodeError, collect};
 /// Maximum number of bytes read from a pipe, socket or device, which may never end.
 pub const MAX_STREAM_BYTES: u64 = 32 << 20;
 
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `MAX_STREAM_BYTES`")]
-pub const LONGEST_STREAM: u64 = MAX_STREAM_BYTES;
-
 /// Maximum size of an input file in bytes. Delay matrices have their own limit.
 pub const MAX_FILE_BYTES: u64 = 2 << 30;
-
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `MAX_FILE_BYTES`")]
-pub const LONGEST_FILE: u64 = MAX_FILE_BYTES;
 
 #[derive(Debug)]
 pub struct LimitedReader<R> {

@@ -39,7 +39,6 @@ pub fn short(text: &str, max_chars: usize) -> String {
 }
 
 /// Escapes `text` and truncates it to `max_bytes` bytes of UTF-8, which includes the ellipsis.
-#[doc(hidden)]
 pub fn within_bytes(text: &str, max_bytes: usize) -> String {
     let mut shown = sanitize(&text, usize::MAX);
     if shown.len() > max_bytes {
@@ -78,12 +77,6 @@ pub fn elide_long_words(text: &str) -> String {
     text.split_inclusive(char::is_whitespace)
         .map(elide_middle)
         .collect()
-}
-
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `elide_long_words`")]
-pub fn without_floods(text: &str) -> String {
-    elide_long_words(text)
 }
 
 fn elide_middle(word: &str) -> String {
@@ -149,12 +142,6 @@ pub fn is_terminal_control(c: char) -> bool {
             '\u{61c}' | '\u{180e}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}'
         )
         || matches!(c, '\u{2060}'..='\u{206f}' | '\u{feff}' | '\u{fff9}'..='\u{fffb}' | '\u{e0000}'..='\u{e007f}')
-}
-
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `is_terminal_control`")]
-pub fn is_obeyed(c: char) -> bool {
-    is_terminal_control(c)
 }
 
 /// Returns `true` if `c` is legitimate in text but invisible on its own: joiners, soft hyphens,

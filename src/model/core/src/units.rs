@@ -226,7 +226,6 @@ impl Rate {
 }
 
 /// Returns a duration in nanoseconds, or `u64::MAX` if it is longer than that (about 584 years).
-#[doc(hidden)]
 pub fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
@@ -317,7 +316,6 @@ fn parse_digits(digits: &str) -> u128 {
 
 impl Span {
     /// Returns the standard deviation of the sum of two independent variables with these ones.
-    #[doc(hidden)]
     #[must_use]
     pub fn hypot(self, other: Self) -> Self {
         let [a, b] = [self, other].map(|span| u128::from(span.as_nanos()).pow(2));

@@ -6,10 +6,7 @@ mod located;
 mod path_tracking;
 mod remedies;
 
-#[allow(deprecated)]
-pub use error_collection::MOST_MISTAKES;
 pub use error_collection::{MAX_ERRORS, ParseOutcome, check};
-#[doc(hidden)]
 pub use remedies::{missing_field_remedy, unknown_field_remedy};
 
 use std::fmt;
@@ -44,12 +41,6 @@ impl YamlLocation {
             line: location.line(),
             column: location.column(),
         }
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_location`")]
-    pub fn of(location: serde_saphyr::Location) -> Self {
-        Self::from_location(location)
     }
 
     /// Returns the line and column, each defaulting to 1 if unknown.

@@ -35,7 +35,6 @@ impl AddressList {
 
     /// Creates a list from a lab's default addresses, for use when the user gave no list. Parsers
     /// warn the user if their result depends on these addresses.
-    #[doc(hidden)]
     pub fn assumed(entries: Vec<(NodeName, IpAddr)>) -> Self {
         Self {
             is_assumed: true,
@@ -116,12 +115,6 @@ impl AddressList {
             .iter()
             .filter(move |(known, _)| known == name)
             .map(|(_, address)| *address)
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `addresses_of`")]
-    pub fn of<'a>(&'a self, name: &'a NodeName) -> impl Iterator<Item = IpAddr> + 'a {
-        self.addresses_of(name)
     }
 
     pub fn name_of(&self, address: IpAddr) -> Option<&NodeName> {

@@ -16,7 +16,6 @@
 
 mod address_list;
 mod cloud;
-pub mod compat;
 pub mod csv;
 mod digest;
 mod error;
@@ -58,7 +57,6 @@ pub use region_table::{RegionTable, TableProblem, parse_table};
 pub use tcconfig::{TcconfigProblem, parse_tcconfig, to_tcconfig};
 
 /// Items shared with longhaul's commands and its other crates.
-#[doc(hidden)]
 pub mod internal {
     pub use crate::cloud::{
         ASSUMED_LOCAL_DELAY, CLOUD_PROVIDERS, CloudProvider, cloud_local_delays, cloud_region,

@@ -87,7 +87,6 @@ impl<T: Quantity> Grid<T> {
     }
 
     /// Creates a table for `size` nodes in which every path has `value`.
-    #[doc(hidden)]
     pub fn uniform(size: usize, value: T) -> Self {
         let paths = (0..size).flat_map(|from| (0..size).map(move |to| (from, to)));
         let paths = paths.filter(|(from, to)| from != to);
@@ -115,7 +114,6 @@ impl<T: Quantity> Grid<T> {
     }
 
     /// Returns notes on how the table was interpreted.
-    #[doc(hidden)]
     pub fn notes(&self) -> &[String] {
         &self.notes
     }

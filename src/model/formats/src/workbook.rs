@@ -82,7 +82,6 @@ pub(crate) enum WorkbookProblem {
 }
 
 /// Specifies which sheet of a workbook to read.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SheetChoice<'a> {
     /// Use the only non-empty sheet, preferring visible sheets to hidden ones. The user has no

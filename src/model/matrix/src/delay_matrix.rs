@@ -87,7 +87,6 @@ impl DelayMatrix {
     }
 
     /// Builds a matrix with the same delay between all nodes.
-    #[doc(hidden)]
     pub fn uniform(names: Vec<NodeName>, delay: Delay) -> Result<Self, MatrixError> {
         let nodes = names.len();
         if nodes > MAX_NODES {
@@ -114,19 +113,16 @@ impl DelayMatrix {
     }
 
     /// Records an assumption made while reading the file.
-    #[doc(hidden)]
     pub fn remark(&mut self, remark: String) {
         self.remarks.push(remark);
     }
 
     /// Removes an assumption that does not hold after all.
-    #[doc(hidden)]
     pub fn withdraw_remark(&mut self, remark: &str) {
         self.remarks.retain(|known| known != remark);
     }
 
     /// Returns the transposed matrix.
-    #[doc(hidden)]
     #[must_use]
     pub fn transposed(mut self) -> Self {
         let n = self.len();
@@ -185,7 +181,6 @@ impl DelayMatrix {
     }
 
     /// Returns all delays in milliseconds, in row-major order, for assertions in tests.
-    #[doc(hidden)]
     pub fn millis(&self) -> Vec<f64> {
         self.delays
             .iter()

@@ -19,6 +19,5 @@ pub mod compare;
 mod delay_matrix;
 pub mod statistics;
 
-#[doc(hidden)]
 pub use delay_matrix::half;
 pub use delay_matrix::{DelayMatrix, MAX_DELAY, MAX_NODES, MatrixError, Metadata};

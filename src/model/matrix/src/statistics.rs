@@ -81,12 +81,6 @@ impl Statistics {
             triangle: triangle_violations(matrix),
         }
     }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_matrix`")]
-    pub fn of(matrix: &DelayMatrix) -> Self {
-        Self::from_matrix(matrix)
-    }
 }
 
 /// Returns the pair whose two directions differ most, or `None` if the matrix is symmetric.

@@ -18,7 +18,5 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-#[doc(hidden)]
-pub mod compat;
 pub mod intended;
 pub mod timeline;

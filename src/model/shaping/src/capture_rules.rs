@@ -91,12 +91,6 @@ impl CapturePrefix {
         }
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `new`")]
-    pub fn of(prefix: &IpNet) -> Self {
-        Self::new(prefix)
-    }
-
     pub const fn prefix(&self) -> &IpNet {
         &self.prefix
     }

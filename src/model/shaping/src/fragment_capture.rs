@@ -14,7 +14,6 @@ const DNS_PORT: u16 = 53;
 impl PacketSelector {
     /// Returns `true` if a kernel filter for this selector does not match all fragments of the
     /// datagrams that it selects. TCP is not fragmented, and an exception for DNS is disregarded.
-    #[doc(hidden)]
     pub fn misses_fragments(&self, is_impaired: bool) -> bool {
         match self.service {
             ProtocolPorts::All | ProtocolPorts::Port(TransportProtocol::Tcp, _) => false,

@@ -47,7 +47,6 @@ pub struct Impairment {
     pub spread: Option<FlowDelaySpread>,
     pub loss: LossModel,
     /// True if all TCP segments with data or a FIN are lost, so that connections open and hang.
-    #[doc(hidden)]
     pub drops_data: bool,
     /// Fraction of packets that are duplicated. Each copy is lost, corrupted and delayed
     /// independently.
@@ -450,12 +449,6 @@ impl CorrelatedProbability {
             probability,
             correlation: Probability::ZERO,
         }
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `new`")]
-    pub const fn of(probability: Probability) -> Self {
-        Self::new(probability)
     }
 
     fn check(

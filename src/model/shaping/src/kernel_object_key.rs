@@ -126,12 +126,6 @@ impl IpFamily {
         }
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_prefix`")]
-    pub const fn of(prefix: &IpNet) -> Self {
-        Self::from_prefix(prefix)
-    }
-
     pub const fn address_bits(self) -> u8 {
         match self {
             Self::V4 => 32,

@@ -75,7 +75,6 @@ pub use impairment::{
     CorrelatedProbability, Impairment, ImpairmentError, ImpairmentField, Jitter, ReorderSettings,
 };
 pub use impairment_summary::beyond_delay;
-#[doc(hidden)]
 pub use incoming_path::IncomingPath;
 pub use jitter_distribution::{Distribution, TABLE_SCALE, UnknownDistribution};
 pub use kernel_capabilities::{
@@ -89,14 +88,12 @@ pub use kernel_state::{FilterTarget, KernelObjectConfig, KernelState};
 pub use loss_model::{FourStateLoss, GilbertElliott, LossModel};
 pub use netem::{LossChain, NetemOptions, NetemProbability, NetemRate, limit_at, limit_for};
 pub use netem_deviation::NetemDeviation;
-#[doc(hidden)]
 pub use netem_deviation::{MAX_AWAITED_DELAY, largest_fall, longest_delay};
 pub use packed_impairment::{ImpairmentPool, PackedImpairment};
 pub use packet_randomness::{Corruption, PathRandomState};
 pub use packet_selector::{
     PacketSelector, PortRange, Protocol, ProtocolPorts, SelectorError, TransportProtocol,
 };
-#[doc(hidden)]
 pub use precedence::Precedence;
 pub use queue::{
     AqmSettings, QueueConfig, QueueDocument, QueueError, QueueLimit, QueueSettingsError,

@@ -137,12 +137,6 @@ impl Protocol {
             _ => Self::Number(number),
         }
     }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_number`")]
-    pub const fn of(number: u8, prefix: &IpNet) -> Self {
-        Self::from_number(number, prefix)
-    }
 }
 
 impl PortRange {
@@ -162,7 +156,6 @@ impl PortRange {
 
     /// Creates a single port that matches only as source or only as destination. Returns `None` for
     /// port 0.
-    #[doc(hidden)]
     pub fn one_sided(port: u16, side: PortSide) -> Option<Self> {
         Self::new(port, port).map(|ports| Self {
             side: Some(side),
@@ -171,13 +164,11 @@ impl PortRange {
     }
 
     /// Returns whether only source or only destination ports match, or `None` if both do.
-    #[doc(hidden)]
     pub const fn side(self) -> Option<PortSide> {
         self.side
     }
 
     /// Returns `true` if the range applies to the given port field (source or destination).
-    #[doc(hidden)]
     pub fn matches_on(self, side: PortSide) -> bool {
         self.side.is_none_or(|only| only == side)
     }

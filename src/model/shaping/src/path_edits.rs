@@ -167,7 +167,6 @@ impl Row {
     }
 
     /// Returns `true` if packets to or from different nodes can wait in the same queue.
-    #[doc(hidden)]
     pub fn has_common_queue(&self) -> bool {
         self.downlink.is_some()
             || self.shared_links().is_some_and(|links| links.has_rates())

@@ -23,7 +23,6 @@ impl ProtocolPorts {
     /// The order is single port, port range, protocol, all traffic. Within the first two, the
     /// destination port comes before the source port, and then the narrower range first. Ties go to
     /// the lower range, or to the one-sided port. Services on fewer hosts come before all that.
-    #[doc(hidden)]
     pub fn precedence(self, side: PortSide) -> Option<Precedence> {
         let ports = match self {
             Self::Port(_, ports) => ports,

@@ -8,7 +8,6 @@ impl Impairment {
     /// Merges the delay, jitter and random loss of the `opposite` direction into this one,
     /// preserving the mean, variance and delivery probability of a round trip. Returns the merged
     /// impairment, and the part of `opposite` that could not be merged.
-    #[doc(hidden)]
     #[must_use]
     pub fn absorb(self, opposite: Self) -> (Self, Self) {
         let mut both = Self {

@@ -320,7 +320,6 @@ impl PathImpairments {
 
     /// Like [`set_apart`](Self::set_apart), for several services. What a service on a host has in
     /// common with another one gets an entry too, so that the rules for both can apply to it.
-    #[doc(hidden)]
     pub fn set_all_apart(&mut self, new: &[ProtocolPorts]) {
         let known = self.ports.iter().map(|(service, _)| service);
         let others: Vec<ProtocolPorts> = known.chain(new).copied().collect();

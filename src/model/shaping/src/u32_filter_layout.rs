@@ -57,12 +57,6 @@ impl RulePriority {
         }
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_portion`")]
-    pub const fn of(protocol_match: &ProtocolMatch) -> Self {
-        Self::from_portion(protocol_match)
-    }
-
     /// Returns the first and last u32 node ID for rules of this priority class, within the kernel's
     /// range of 1 to 4,095.
     pub const fn places(self) -> (u16, u16) {

@@ -73,21 +73,9 @@ impl U32HashTable {
         }
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `for_length`")]
-    pub const fn of_length(family: IpFamily, bits: u8) -> Self {
-        Self::for_length(family, bits)
-    }
-
     /// Returns the top-level table for the length of `prefix`.
     pub fn for_prefix(prefix: &IpNet) -> Self {
         Self::for_length(IpFamily::from_prefix(prefix), prefix.prefix_len())
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `for_prefix`")]
-    pub fn of(prefix: &IpNet) -> Self {
-        Self::for_prefix(prefix)
     }
 
     /// Returns the address family of the table's rules.

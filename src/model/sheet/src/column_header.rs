@@ -216,12 +216,6 @@ impl ColumnHeader {
         }
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_header`")]
-    pub fn of(text: &str, index: usize) -> Self {
-        Self::from_header(text, index)
-    }
-
     /// Returns the time unit in the header, if any.
     pub fn delay_unit(&self) -> Result<Option<DelayUnit>, SheetErrorKind> {
         self.unit_for(ColumnMeaning::Delay)
@@ -254,12 +248,6 @@ impl ColumnHeader {
         lower(&self.text)
             .iter()
             .any(|word| header_keywords::is_delay(word))
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `mentions_delays`")]
-    pub fn speaks_of_delays(&self) -> bool {
-        self.mentions_delays()
     }
 
     /// Fails if this text, a table's top-left cell or title, names a quantity other than `wanted`.

@@ -14,12 +14,6 @@ impl HeaderRow {
         Self::from_cells(row.cells())
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_row`")]
-    pub fn of(row: &Row) -> Option<Self> {
-        Self::from_row(row)
-    }
-
     pub(crate) fn from_cells<'c>(cells: impl Iterator<Item = &'c str> + Clone) -> Option<Self> {
         if cells
             .clone()

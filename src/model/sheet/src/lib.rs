@@ -39,8 +39,6 @@ pub use error::{SheetError, SheetErrorKind};
 pub use header_keywords::{DelayKind, way_of};
 pub use header_row::HeaderRow;
 pub use node_names::{NodeNameIndex, node_name};
-#[allow(deprecated)]
-pub use number_format::is_nothing;
 pub use number_format::{DecimalMark, NumberFormatDetector, is_missing_value, is_number};
 pub use row_reader::{Row, Rows};
 pub use table_bounds::Sheet;

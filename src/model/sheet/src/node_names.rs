@@ -38,14 +38,7 @@ impl NodeNameIndex {
         Ok(index)
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `get_or_insert`")]
-    pub fn place(&mut self, text: &str, line: u64) -> Result<NodeIndex, SheetErrorKind> {
-        self.get_or_insert(text, line)
-    }
-
     /// Returns the index of a node that has been added in exactly this spelling.
-    #[doc(hidden)]
     pub fn find_spelling(&self, text: &str) -> Option<NodeIndex> {
         self.spellings.get(text).copied()
     }

@@ -211,12 +211,6 @@ pub fn is_missing_value(cell: &str) -> bool {
     cell.len() <= 4 && MISSING_VALUES.contains(&cell.to_ascii_lowercase().as_str())
 }
 
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `is_missing_value`")]
-pub fn is_nothing(cell: &str) -> bool {
-    is_missing_value(cell)
-}
-
 /// Returns `true` if a cell looks like a number, with or without a unit.
 pub fn is_number(cell: &str) -> bool {
     NumberParts::parse(cell).is_some_and(|parts| parts.has_known_unit())

@@ -23,7 +23,6 @@ pub struct Row {
 
 impl Row {
     /// Splits a line that has no quotes at its commas. Empty cells beyond `width` are left out.
-    #[doc(hidden)]
     pub fn from_unquoted(line: u64, text: &str, width: usize) -> Self {
         let cells: Vec<&str> = text.split(',').collect();
         let last = cells.iter().rposition(|cell| !trimmed(cell).is_empty());

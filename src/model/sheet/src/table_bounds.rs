@@ -115,15 +115,8 @@ impl<'t> Sheet<'t> {
         }
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_text`")]
-    pub fn of_text(file: &str, text: impl Into<Cow<'t, str>>) -> Result<Self, SheetError> {
-        Self::from_text(file, text)
-    }
-
     /// Creates a sheet from program-generated CSV text, skipping format detection; every line is a
     /// row.
-    #[doc(hidden)]
     pub fn exact(file: &str, text: String, width: usize, notes: Vec<SheetNote>) -> Self {
         Self {
             file: file.to_owned(),
@@ -140,7 +133,6 @@ impl<'t> Sheet<'t> {
     }
 
     /// Keeps only these columns of the table, in this order.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_columns(mut self, order: Vec<usize>) -> Self {
         self.order = Some(order.into());
@@ -148,7 +140,6 @@ impl<'t> Sheet<'t> {
     }
 
     /// Returns the number of columns.
-    #[doc(hidden)]
     pub fn width(&self) -> usize {
         self.order
             .as_ref()

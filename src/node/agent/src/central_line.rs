@@ -36,7 +36,6 @@ const MIN_NODES: usize = 50;
 
 impl DelayLineMode {
     /// Returns `true` if a lab of `nodes` nodes uses the central line even without shared links.
-    #[doc(hidden)]
     pub fn is_central(self, nodes: usize) -> bool {
         match self {
             Self::Auto => nodes >= MIN_NODES,

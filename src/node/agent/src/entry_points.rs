@@ -91,7 +91,6 @@ const ABILITIES: &str = "LONGHAUL_ABILITIES";
 /// Maximum size of a lab whose nodes capture packets with BPF programs. The kernel attaches and
 /// detaches programs serially, at about 10 ms each, so larger labs use filters to start and stop
 /// faster.
-#[doc(hidden)]
 pub const MAX_NODES_WITH_PROGRAMS: usize = 20;
 
 /// Probes the kernel, and returns the environment for the agents of a lab with `nodes` nodes.
@@ -100,7 +99,6 @@ pub fn lab_environment(nodes: usize) -> Vec<(String, String)> {
 }
 
 /// Like [`lab_environment`], for the lab of `wrap`, whose start delays the user's command.
-#[doc(hidden)]
 pub fn wrap_environment() -> Vec<(String, String)> {
     environment_with(&tc::abilities::probe_quickly())
 }

@@ -87,12 +87,6 @@ impl Heartbeat {
             None => HeartbeatStatus::Fine(self.heard + beat),
         }
     }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `check`")]
-    pub fn look(&mut self, now: LeaseTime) -> HeartbeatStatus {
-        self.check(now)
-    }
 }
 
 #[cfg(test)]

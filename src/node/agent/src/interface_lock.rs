@@ -67,12 +67,6 @@ pub struct SocketPeer {
 }
 
 impl SocketPeer {
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_stream`")]
-    pub fn of(stream: &UnixStream) -> io::Result<Self> {
-        Self::from_stream(stream)
-    }
-
     /// Returns the credentials of the other end of `stream`.
     pub fn from_stream(stream: &UnixStream) -> io::Result<Self> {
         let credentials: UnixCredentials = getsockopt(stream, sockopt::PeerCredentials)?;

@@ -18,9 +18,7 @@
 #[cfg(test)]
 extern crate self as longhaul_agent;
 
-#[doc(hidden)]
 pub mod awake;
-#[doc(hidden)]
 pub mod central_line;
 mod daemon_stop;
 mod daemon_upgrade;
@@ -28,17 +26,14 @@ pub mod earlier_form;
 pub mod entry_points;
 mod handshake;
 pub mod heartbeat;
-#[doc(hidden)]
 pub mod hold_request;
 mod host_kernel;
-#[doc(hidden)]
 pub mod host_protocol;
 pub mod interface_lock;
 mod interim_process;
 mod join;
 mod keeper;
 mod kernel_node;
-#[doc(hidden)]
 pub mod lab_link;
 pub mod lease;
 pub mod line_io;
@@ -66,5 +61,4 @@ pub mod session;
 mod session_client;
 pub mod supervised_process;
 mod survey;
-#[doc(hidden)]
 pub mod worker_restarts;

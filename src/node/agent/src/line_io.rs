@@ -194,7 +194,6 @@ impl LineStream {
     }
 
     /// Like [`write_bytes`](Self::write_bytes), but avoids a copy if nothing else is queued.
-    #[doc(hidden)]
     pub fn write_owned(&mut self, bytes: Vec<u8>) -> io::Result<()> {
         if self.wants_to_write() {
             return self.write_bytes(&bytes);

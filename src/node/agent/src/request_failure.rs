@@ -11,7 +11,6 @@ use longhaul_measure::ProbeError;
 pub const NO_INTERFACE: &str = "this host has no interface";
 
 /// The reason with which `longhaul panic` closes sessions.
-#[doc(hidden)]
 pub const STOPPED_BY_PANIC: &str = "the agent was stopped by `longhaul panic`";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -74,7 +74,6 @@ pub trait MeasurementRunner: Send + 'static {
     /// Clears a pending interrupt, so that it does not stop the next measurement.
     fn resume(&mut self);
     /// Returns a prober that can run during a measurement. Without one, spot checks are queued.
-    #[doc(hidden)]
     fn spot_checker(&self) -> Option<SpotCheckFn> {
         None
     }

@@ -32,7 +32,6 @@
 
 mod bottleneck;
 mod capture;
-#[doc(hidden)]
 pub mod central;
 mod checksum;
 mod command_queue;
@@ -49,11 +48,9 @@ mod ingress_framing;
 mod interface_sender;
 mod lateness;
 mod line_state;
-#[doc(hidden)]
 pub mod loopback;
 mod monotonic_time;
 mod neighbours;
-#[doc(hidden)]
 pub mod offline_delay_line;
 mod offload_header;
 mod packet_buffer;
@@ -68,7 +65,6 @@ mod sender_group;
 mod sender_limit;
 mod sender_output;
 mod shared_links;
-#[doc(hidden)]
 pub mod test_hooks;
 mod timestamp_conversion;
 mod transmission_timing;
@@ -91,28 +87,22 @@ use self::central::Client;
 use self::command_queue::SenderHandle;
 pub use self::counters::LineCounters;
 pub use self::cpu_priority::raise_priority;
-#[doc(hidden)]
 pub use self::cpu_priority::{CpuPriority, PriorityGuard};
 pub use self::error::LineError;
 use self::event_loop::{EventLoop, LineMode};
 use self::frame_emitter::FrameEmitter;
 use self::frame_parser::LinkFraming;
-#[doc(hidden)]
 pub use self::ingress_framing::BARE_RETURN_ADDRESS;
 use self::interface_sender::InterfaceSender;
-#[doc(hidden)]
 pub use self::lateness::Lateness;
 use self::line_state::LineState;
-#[doc(hidden)]
 pub use self::neighbours::Neighbour;
 use self::packet_buffer::Packet;
 use self::packet_scheduler::PacketScheduler;
 use self::path_table::PathTable;
 use self::sender_limit::SenderLimit;
-#[doc(hidden)]
 pub use self::sender_limit::allow_slowing_senders;
 use self::sender_output::EgressUse;
-#[doc(hidden)]
 pub use self::shared_links::{LinkLoad, LinkUsage};
 
 /// Maximum number of capture sockets of all nodes together, which a central line has open.
@@ -127,19 +117,11 @@ pub const EMITTED_PRIORITY: u32 = 0x6c68_0000;
 
 /// Mark of the same packets, as filters cannot read a priority. It avoids the bits that Kubernetes,
 /// its common network plug-ins and Tailscale route by.
-#[doc(hidden)]
 pub const EMITTED_MARK: u32 = 0x106c;
 
 /// Hardware address of the capture devices. A line drops frames from it, such as the DHCP requests
 /// of a network manager that has adopted the device.
-#[doc(hidden)]
 pub const CAPTURE_ADDRESS: [u8; 6] = *b"\x02lhaul";
-
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `raise_priority`")]
-pub fn hurry() -> i32 {
-    raise_priority()
-}
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LineConfig {
@@ -207,7 +189,6 @@ impl DelayLine {
     /// Like [`start`](Self::start), on an Ethernet link with known neighbours. A packet that
     /// matches no path takes the path to the neighbour that its frame is addressed to, and each
     /// neighbour gets its own copy of a multicast or broadcast.
-    #[doc(hidden)]
     pub fn start_among(config: &LineConfig, neighbours: &[Neighbour]) -> Result<Self, LineError> {
         let capture = CaptureSockets::open(&config.capture, config.receive_buffer, MAX_SOCKETS)?;
         let emit = FrameEmitter::open(&config.emit)?;
@@ -216,7 +197,6 @@ impl DelayLine {
     }
 
     /// Like [`start_among`](Self::start_among), but leaves the work to a central line.
-    #[doc(hidden)]
     pub fn start_central(
         config: &LineConfig,
         neighbours: &[Neighbour],
@@ -240,7 +220,6 @@ impl DelayLine {
     }
 
     /// Leaves all packets that are captured from now on to a central line. None is lost or early.
-    #[doc(hidden)]
     pub fn move_to(
         &mut self,
         mut central: Client,
@@ -261,14 +240,12 @@ impl DelayLine {
         Ok(())
     }
 
-    #[doc(hidden)]
     pub fn is_central(&self) -> bool {
         self.central.is_some()
     }
 
     /// Starts a line for packets that have come in by `config.emit`. It sends them back out of
     /// `config.capture` with a VLAN tag of ID 0; the caller leads them to the interface's ingress.
-    #[doc(hidden)]
     pub fn start_downlink(config: &LineConfig) -> Result<Self, LineError> {
         let capture = CaptureSockets::open(&config.capture, config.receive_buffer, MAX_SOCKETS)?;
         let framing = FrameEmitter::open(&config.emit)?.framing()?;
@@ -279,7 +256,6 @@ impl DelayLine {
 
     /// Makes all received packets pass `link`, if any, and then the path that their source address
     /// selects.
-    #[doc(hidden)]
     pub fn set_incoming(
         &self,
         link: Option<AccessLink>,
@@ -341,7 +317,6 @@ impl DelayLine {
     }
 
     /// Changes directions of links, for all nodes of the central line.
-    #[doc(hidden)]
     pub fn set_links(&self, hops: Vec<Arc<Hop>>) -> Result<(), LineError> {
         self.central
             .as_ref()
@@ -362,7 +337,6 @@ impl DelayLine {
 
     /// Sends all packets through the interface's qdisc. The capture must then let those with
     /// [`EMITTED_PRIORITY`] or [`EMITTED_MARK`] pass.
-    #[doc(hidden)]
     pub fn use_qdisc(&self, is_used: bool) -> Result<(), LineError> {
         self.change_egress(|egress| egress.uses_qdisc = is_used)
     }
@@ -393,7 +367,6 @@ impl DelayLine {
     }
 
     /// Returns the counters. Fails if a central line has ended or hangs.
-    #[doc(hidden)]
     pub fn try_counters(&self) -> Result<LineCounters, LineError> {
         match (&self.central, &self.own) {
             (Some(central), own) => {
@@ -420,7 +393,6 @@ impl Drop for DelayLine {
 static ENDED_LINES: Mutex<Option<Lateness>> = Mutex::new(None);
 
 /// Returns the lateness of all lines of this process that have ended.
-#[doc(hidden)]
 pub fn lateness_of_ended_lines() -> Lateness {
     lock(&ENDED_LINES).unwrap_or_default()
 }

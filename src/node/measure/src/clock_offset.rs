@@ -62,12 +62,6 @@ impl RemoteClock {
         })
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_readings`")]
-    pub fn of(readings: &[ClockReading]) -> Option<Self> {
-        Self::from_readings(readings)
-    }
-
     /// Combines this estimate with a `later` one, to account for drift.
     #[must_use]
     pub fn until(self, later: Self) -> Self {
@@ -189,12 +183,6 @@ impl NodeClocks {
             host.clock = shared.min_by_key(RemoteClock::bound);
         }
         Self::Apart(hosts)
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_hosts`")]
-    pub fn of(hosts: Vec<HostClock>) -> Self {
-        Self::from_hosts(hosts)
     }
 
     /// Combines these estimates with `later` ones, to account for drift.

@@ -267,12 +267,6 @@ impl BaselineMatrix {
         }
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_samples`")]
-    pub fn of(nodes: usize, samples: &[ProbeSample]) -> Self {
-        Self::from_samples(nodes, samples)
-    }
-
     /// Returns the median one-way delay of a path, or `None` if it was not measured.
     pub fn one_way(&self, from: NodeIndex, to: NodeIndex) -> Option<Delay> {
         self.entry(from, to).0

@@ -89,16 +89,9 @@ impl IcmpProber {
 
     /// Lets a prober for many nodes send the probes of several rounds at once, as waking up costs
     /// more than a probe. Its probes must not pass a common queue.
-    #[doc(hidden)]
     #[must_use]
     pub fn batching(self, may_batch: bool) -> Self {
         Self { may_batch, ..self }
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `round_trips_only`")]
-    pub const fn of_round_trips(stop: StopSignal) -> Self {
-        Self::round_trips_only(stop)
     }
 }
 

@@ -10,7 +10,6 @@ use super::results::{DelayComparison, PathResult, Verdict, VerdictReason, overal
 
 impl DelayComparison {
     /// Passes the paths that are too slow by no more than the `wait` of probes behind each other.
-    #[doc(hidden)]
     #[must_use]
     pub fn allowing_contention(mut self, wait: impl Fn(NodeIndex, NodeIndex) -> Span) -> Self {
         for path in &mut self.paths {
@@ -37,7 +36,6 @@ impl DelayComparison {
     }
 
     /// Passes every path on which probes arrived, whatever their delay.
-    #[doc(hidden)]
     #[must_use]
     pub fn judging_only_reachability(mut self) -> Self {
         use VerdictReason::{Delay, LineLate, NotHeld, TooFewProbes};

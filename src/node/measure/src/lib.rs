@@ -28,7 +28,6 @@ mod delay_check;
 mod fake_prober;
 #[cfg(test)]
 mod fixtures;
-#[doc(hidden)]
 pub mod fuzzing;
 mod host_load;
 mod icmp_echo;
@@ -47,7 +46,6 @@ mod probed_path;
 mod reordering;
 mod results;
 mod stop_signal;
-#[doc(hidden)]
 pub mod targets;
 mod thread_priority;
 
@@ -57,7 +55,6 @@ pub use compare::{BaselineMatrix, compare, compare_by, compare_expected, subtrac
 pub use delay_check::{PathExpectation, probe_length};
 pub use fake_prober::FakeProber;
 pub use icmp_echo::FRAME;
-#[doc(hidden)]
 pub use icmp_echo::MAGIC;
 pub use icmp_prober::IcmpProber;
 pub use impairment_check::{
@@ -68,7 +65,6 @@ pub use large::{
     LargePacketReport, LargePacketRequest, LargePacketResult, PacketSink, PathRateResult,
     RateTestReport, RateTestRequest, SendCounts, SinkPorts, send_large,
 };
-#[doc(hidden)]
 pub use large::{LinkVerdict, QueueWait, RateTestError, rate_in_sum};
 pub use median_interval::{median_interval, percentile};
 pub use missing_nodes::{MissingNode, MissingNodes};
@@ -77,10 +73,8 @@ pub use probe::{
     SendLateness, SentProbe, TimestampSource,
 };
 pub use probe_schedule::{ProbePattern, ProbePlan, ProbeSequenceNumber, ScheduledProbe};
-#[doc(hidden)]
 pub use probed_path::{ProbedPath, paths_per_limiter};
 pub use reordering::overtaken;
-#[doc(hidden)]
 pub use results::Evidence;
 pub use results::{
     DelayComparison, DelayErrorSummary, DelaySummary, PathResult, ProbeSample, RttSummary,

@@ -23,12 +23,6 @@ impl MissingNodes {
         Self::default().and(nodes, true)
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `new`")]
-    pub fn of(nodes: impl IntoIterator<Item = (NodeIndex, String)>) -> Self {
-        Self::new(nodes)
-    }
-
     /// Adds missing nodes whose intended delays are unknown.
     #[must_use]
     pub fn and_unknown(self, nodes: impl IntoIterator<Item = (NodeIndex, String)>) -> Self {

@@ -56,7 +56,6 @@ impl ProbeRequest {
 
     /// Returns `true` if the order only asks whether probes arrive: it probes steadily and awaits
     /// no replies. Such a run ends with its schedule, and may overlap with a measurement.
-    #[doc(hidden)]
     pub fn is_spot_check(&self) -> bool {
         self.pattern == ProbePattern::Steady && self.warm_up == 0 && self.grace == Span::ZERO
     }

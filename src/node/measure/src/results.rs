@@ -158,7 +158,6 @@ pub struct PathResult {
 
 impl PathResult {
     /// Returns `true` if all probes were lost, and the network is meant to lose them.
-    #[doc(hidden)]
     pub fn is_cut(&self) -> bool {
         self.verdict == Verdict::Pass && self.error.is_none() && self.sent > 0
     }

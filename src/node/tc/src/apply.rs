@@ -81,7 +81,6 @@ pub fn prepare_device(
 }
 
 /// Lets all further packets pass, and leaves the backend to send those that it holds.
-#[doc(hidden)]
 pub fn stop_capture(tc: &mut dyn TrafficControl) -> Result<ApplyReport, ApplyError> {
     let before = tc.current().map_err(ApplyError::Read)?;
     // Received packets need the hook on their way out of the line too.

@@ -25,21 +25,15 @@ pub mod bridge_table;
 mod codec;
 mod error;
 mod fake;
-#[doc(hidden)]
 pub mod fuzzing;
 pub mod held_packet;
 mod kernel;
-#[doc(hidden)]
 pub mod namespaces;
 pub mod netlink;
-#[doc(hidden)]
 pub mod nftables;
-#[doc(hidden)]
 pub mod tcp_sockets;
-#[doc(hidden)]
 pub mod unix_sockets;
 
-#[doc(hidden)]
 pub use apply::stop_capture;
 pub use apply::{
     ApplyError, ApplyReport, PreparedChange, TrafficControl, apply, clear, impair, prepare,
@@ -48,7 +42,6 @@ pub use apply::{
 pub use bpf::BpfError;
 pub use error::TcError;
 pub use fake::FakeTc;
-#[doc(hidden)]
 pub use kernel::{CentralLine, discard_fragments, divert_loopback};
 pub use kernel::{
     DEVICE, InterimLine, KernelTc, RemovalReport, TrafficCounters, beside_others, examine,

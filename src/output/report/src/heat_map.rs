@@ -117,12 +117,6 @@ impl HeatMap {
         Self::unchecked((title, subtitle), matrix.names(), values, DELAYS)
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_matrix`")]
-    pub fn of_matrix(title: &str, subtitle: &str, matrix: &DelayMatrix) -> Self {
-        Self::from_matrix(title, subtitle, matrix)
-    }
-
     /// Creates a heat map of the round-trip times in `matrix`, in milliseconds.
     pub fn from_round_trips(title: &str, subtitle: &str, matrix: &DelayMatrix) -> Self {
         let n = matrix.len();
@@ -130,12 +124,6 @@ impl HeatMap {
             .map(|index| Some(matrix.round_trip(index / n, index % n).as_millis_f64()))
             .collect();
         Self::unchecked((title, subtitle), matrix.names(), values, DELAYS)
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_round_trips`")]
-    pub fn of_round_trips(title: &str, subtitle: &str, matrix: &DelayMatrix) -> Self {
-        Self::from_round_trips(title, subtitle, matrix)
     }
 
     /// Creates a heat map of the measured median delays in milliseconds, one-way or round-trip
@@ -148,17 +136,6 @@ impl HeatMap {
     ) -> Self {
         let values = scatter(names.len(), comparison, |path| comparison.judged_ms(path).1);
         Self::unchecked((title, subtitle), names, values, DELAYS)
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_measured`")]
-    pub fn of_measured(
-        title: &str,
-        subtitle: &str,
-        names: &[NodeName],
-        comparison: &DelayComparison,
-    ) -> Self {
-        Self::from_measured(title, subtitle, names, comparison)
     }
 
     /// Creates a heat map of the median errors (measured minus intended), in microseconds if all
@@ -181,17 +158,6 @@ impl HeatMap {
         });
         let kind = HeatMapKind::Diverging;
         Self::unchecked((title, subtitle), names, values, (unit, kind))
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_errors`")]
-    pub fn of_errors(
-        title: &str,
-        subtitle: &str,
-        names: &[NodeName],
-        comparison: &DelayComparison,
-    ) -> Self {
-        Self::from_errors(title, subtitle, names, comparison)
     }
 
     fn unchecked(

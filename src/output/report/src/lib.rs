@@ -20,11 +20,9 @@ mod heat_map;
 pub mod impairment_table;
 pub mod large_packet_results;
 mod latex;
-#[doc(hidden)]
 pub mod link_results;
 pub mod matrix_tiles;
 pub mod measurement_rounds;
-#[doc(hidden)]
 pub mod measurement_summary;
 mod number_format;
 pub mod page;
@@ -32,9 +30,7 @@ mod palette;
 pub mod path_tables;
 pub mod plot;
 pub mod rate_check_results;
-#[doc(hidden)]
 pub mod recording;
-#[doc(hidden)]
 pub mod recording_report;
 pub mod replay;
 pub mod result_files;
@@ -44,7 +40,6 @@ pub mod terminal_heat_map;
 #[cfg(test)]
 mod test_fixtures;
 mod time_format;
-#[doc(hidden)]
 pub mod traffic_counts;
 pub mod unverified_properties;
 pub mod verdict_text;

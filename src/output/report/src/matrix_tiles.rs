@@ -68,12 +68,6 @@ pub fn name_width(names: &[NodeName]) -> usize {
         + 1
 }
 
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `name_width`")]
-pub fn name_room(names: &[NodeName]) -> usize {
-    name_width(names)
-}
-
 /// Lays out the tiles that fit `viewport`. A tile of several paths shows their mean delay or their
 /// largest error.
 pub fn board(

@@ -76,7 +76,6 @@ pub fn round_lines(names: &[NodeName], round: &MeasurementRound) -> String {
 }
 
 /// Like [`round_lines`], with the `traffic` at the end of the summary.
-#[doc(hidden)]
 pub fn round_lines_with(
     names: &[NodeName],
     round: &MeasurementRound,
@@ -203,7 +202,6 @@ pub fn round_json(testbed: (&str, &str), names: &[NodeName], round: &Measurement
 }
 
 /// Like [`round_json`]. If the `traffic` is given, the line also has that and all paths.
-#[doc(hidden)]
 pub fn round_json_with(
     testbed: (&str, &str),
     names: &[NodeName],

@@ -369,7 +369,6 @@ fn one_way_medians(
 
 /// Formats the `medians` of paths as a CSV matrix without the `missing` nodes, with `NA` for the
 /// other paths.
-#[doc(hidden)]
 pub fn medians_csv(
     names: &[NodeName],
     missing: &MissingNodes,

@@ -26,7 +26,6 @@ pub fn summary_line(comparison: &DelayComparison, check: &ImpairmentCheck) -> St
 }
 
 /// Like [`summary_line`], for a run that has also filled shared links.
-#[doc(hidden)]
 pub fn summary_line_with_links(
     comparison: &DelayComparison,
     check: &ImpairmentCheck,
@@ -61,7 +60,6 @@ pub fn summary_line_with_links(
 }
 
 /// Summarizes a run that has measured latencies, but judged only whether probes arrive.
-#[doc(hidden)]
 pub fn reachability_line(comparison: &DelayComparison) -> String {
     let verdict = match comparison.verdict {
         Verdict::Pass => "PASS for reachability; no delay was judged".to_owned(),
@@ -230,7 +228,6 @@ pub fn cause_lines(comparison: &DelayComparison) -> Vec<String> {
 }
 
 /// Returns those [`cause_lines`] whose paths were not measured or not judged.
-#[doc(hidden)]
 pub fn undecided_causes(comparison: &DelayComparison) -> Vec<Message> {
     lines_for_causes(comparison, |reason| reason.verdict() != Verdict::Fail)
 }

@@ -7,7 +7,6 @@ use longhaul_core::units::Span;
 use super::service_graph::ServiceGraph;
 
 /// Everything that an application file describes.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq)]
 pub struct Application {
     pub graph: ServiceGraph,
@@ -19,13 +18,11 @@ pub struct Application {
 }
 
 /// The times of the calls that have one, by the indices of the request kind and of the call.
-#[doc(hidden)]
 pub type CallTimes = BTreeMap<(usize, usize), CallTime>;
 
 /// The log-normal time that a call takes beyond its own calls.
 ///
 /// A measured time already includes queueing, so it occupies no core.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct CallTime {
     pub mean: Span,

@@ -1,11 +1,9 @@
 //! [`CallTraffic`]: the calls between two services, and the bytes with which placers weigh them.
 
 /// Approximate size of the headers of an HTTP request or response.
-#[doc(hidden)]
 pub const HTTP_HEADER_BYTES: u64 = 150;
 
 /// The calls from one service to another, with the bytes of their bodies.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct CallTraffic {
     pub calls: u64,

@@ -29,12 +29,6 @@ pub struct GraphError {
 }
 
 impl GraphError {
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `message`")]
-    pub fn words(&self) -> &str {
-        self.message()
-    }
-
     /// Returns the error message without the file and position.
     pub fn message(&self) -> &str {
         &self.message

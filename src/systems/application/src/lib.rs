@@ -24,12 +24,9 @@ mod graph_writer;
 mod mubench;
 mod request_kind;
 mod service_graph;
-#[doc(hidden)]
 pub mod traces;
 
-#[doc(hidden)]
 pub use application::{Application, CallTime, CallTimes};
-#[doc(hidden)]
 pub use call_traffic::{CallTraffic, HTTP_HEADER_BYTES};
 pub use graph_document::GraphError;
 pub use request_kind::{RequestKind, ServiceCall};

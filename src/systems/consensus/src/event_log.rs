@@ -17,10 +17,6 @@ pub struct EventRecord {
     pub happened: NamedEvent,
 }
 
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `EventRecord`")]
-pub type Told = EventRecord;
-
 /// An event as observed by one manager, with names instead of indices.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", tag = "event")]

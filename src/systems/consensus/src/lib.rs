@@ -37,7 +37,6 @@ mod fault_injection_tests;
 mod gossip_membership;
 mod legacy_log_format;
 pub mod manager;
-#[doc(hidden)]
 pub mod migration_ledger;
 pub mod raft;
 mod raft_packet;
@@ -50,7 +49,5 @@ pub use domain_limits::{DomainLimits, LimitDocument};
 pub use domains::{
     DomainIndex, DomainModel, DomainsError, Migration, ServiceIndex, ServiceLocations,
 };
-#[allow(deprecated)]
-pub use event_log::Told;
 pub use event_log::{EventRecord, NamedEvent, NamedMigration};
 pub use legacy_log_format::name_entries;

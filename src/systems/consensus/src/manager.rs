@@ -24,8 +24,6 @@ use longhaul_sim::RandomStreams;
 
 use self::migration_steps::StepExecutor;
 use self::proposals::LeaderActivity;
-#[allow(deprecated)]
-pub use self::round_trip_times::LONGEST_ROUND_TRIP;
 pub use self::round_trip_times::MAX_ROUND_TRIP;
 use self::round_trip_times::RoundTripSamples;
 use self::versioned_codec::VersionedCodec;
@@ -42,10 +40,6 @@ use crate::{DomainIndex, DomainLimits, DomainModel, Migration, ServiceLocations}
 
 /// Maximum size of a packet.
 pub const MAX_PACKET_BYTES: usize = 4_096;
-
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `MAX_PACKET_BYTES`")]
-pub const LONGEST_PACKET: usize = MAX_PACKET_BYTES;
 
 /// Time that all managers of a new group except the designated first leader wait before starting an
 /// election, so that the designated one wins.
@@ -161,12 +155,6 @@ pub struct DomainManager {
     warned: BTreeSet<String>,
     /// Warnings raised during startup, held back until the manager first produces output.
     startup_warnings: Vec<ManagerOutput>,
-}
-
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `election_rng`")]
-pub fn dice(seed: u64, own: DomainIndex, records: u64) -> ChaCha8Rng {
-    election_rng(seed, own, records)
 }
 
 /// Returns a manager's random generator. It depends on the number of persisted `records`, so that

@@ -30,7 +30,6 @@ pub mod error;
 pub mod live_balancer;
 pub mod placement_protocol;
 pub mod policy_process;
-#[doc(hidden)]
 pub mod workload;
 
 /// Former name of [`ReplyError`], kept for compatibility.

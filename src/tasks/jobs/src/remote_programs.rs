@@ -146,13 +146,11 @@ impl RemoteProgramConnections {
     }
 
     /// Returns `true` if the node of a program is recent enough to report its state.
-    #[doc(hidden)]
     pub fn reports_state(&self, id: u64) -> bool {
         self.reporting.contains(&self.nodes[&id])
     }
 
     /// Returns the last reported state of a program.
-    #[doc(hidden)]
     pub fn state(&mut self, id: u64) -> Result<Option<StateReport>, TestbedError> {
         self.drain_events()?;
         Ok(self.states.get(&id).cloned())

@@ -34,7 +34,6 @@ fn sessions_of(testbed: &mut dyn Testbed) -> Option<&mut HostTestbed> {
 
 impl HostTestbed {
     /// See [`needs_earlier_form`].
-    #[doc(hidden)]
     pub fn needs_earlier_form(&self) -> bool {
         !(0..self.nodes.len()).all(|node| self.speaks(node, CURRENT_FORM))
     }

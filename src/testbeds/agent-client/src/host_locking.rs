@@ -155,7 +155,6 @@ impl HostTestbed {
     }
 
     /// Returns `true` if the agent of a host understands this session protocol.
-    #[doc(hidden)]
     pub fn speaks(&self, node: NodeIndex, protocol: u32) -> bool {
         self.agent_versions[node]
             .as_ref()

@@ -322,19 +322,16 @@ impl HostTestbed {
         self.starter.inventory.hosts[node].reach != HostAccess::Address
     }
 
-    #[doc(hidden)]
     pub fn is_lost(&self, node: NodeIndex) -> bool {
         matches!(self.connections[node], HostConnection::Lost(_))
             && self.has_agent(node)
             && self.recovery.nodes[node].departure.is_none()
     }
 
-    #[doc(hidden)]
     pub fn has_exited(&self, node: NodeIndex) -> bool {
         self.local.has_ended(node) || self.recovery.nodes[node].departure.is_some()
     }
 
-    #[doc(hidden)]
     pub fn is_down(&self, node: NodeIndex) -> bool {
         matches!(&self.connections[node], HostConnection::Lost(loss) if loss.kind == LossKind::Down)
     }

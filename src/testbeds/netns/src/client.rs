@@ -92,7 +92,6 @@ impl Lab {
         Self::start_with_options(name, names, source, environment, options)
     }
 
-    #[doc(hidden)]
     pub fn start_with_options(
         name: &str,
         names: &[NodeName],
@@ -188,7 +187,6 @@ impl Lab {
     }
 
     /// Returns the warning of the uplink, if this connection has started one.
-    #[doc(hidden)]
     pub fn uplink_warning(&self) -> Option<Message> {
         self.uplink_warning.clone()
     }

@@ -52,7 +52,6 @@ impl Lab {
     }
 
     /// Returns the faults of a lab that collects evidence, each with its effect.
-    #[doc(hidden)]
     pub fn faults(&mut self) -> Result<Vec<FaultRecord>, TestbedError> {
         Ok(self.evidence()?.unwrap_or_default().faults)
     }
@@ -65,7 +64,6 @@ impl Lab {
     }
 
     /// Returns a warning for each server that other nodes cannot reach.
-    #[doc(hidden)]
     pub fn loopback_warnings(&mut self) -> Result<Vec<Message>, TestbedError> {
         match self.exchange(LabRequest::LoopbackServers)? {
             LabResponse::LoopbackServers(servers) => Ok(servers

@@ -54,12 +54,10 @@ impl TestbedError {
     }
 
     /// Wraps an error, so that [`downcast`](Self::downcast) can recover it.
-    #[doc(hidden)]
     pub fn boxed(error: impl Error + Send + Sync + 'static) -> Self {
         Self(Box::new(error))
     }
 
-    #[doc(hidden)]
     pub fn downcast<E: Error + 'static>(self) -> Result<Box<E>, Self> {
         self.0.downcast().map_err(Self)
     }

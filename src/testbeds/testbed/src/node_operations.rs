@@ -232,7 +232,6 @@ impl dyn Testbed + '_ {
     }
 
     /// Returns the node that delays a periodic measurement most, with its round-trip time.
-    #[doc(hidden)]
     pub fn most_distant(&self) -> Option<(NodeIndex, Duration)> {
         (0..self.nodes().len())
             .filter_map(|node| Some((node, self.state(node).distant_round_trip?)))

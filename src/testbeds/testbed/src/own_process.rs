@@ -30,7 +30,6 @@ pub fn set_own_name(name: &'static str) {
 
 /// Keeps this machine's CPUs out of idle states until the result is dropped. Returns `None` if that
 /// is disabled or would not help.
-#[doc(hidden)]
 pub fn keep_awake() -> Result<Option<AwakeGuard>, TestbedError> {
     let is_wanted = awake::is_wanted().map_err(|error| error.to_string())?;
     is_wanted

@@ -98,7 +98,6 @@ pub struct MeasurementStart {
 
 impl MeasurementData {
     /// Returns a measurement without samples.
-    #[doc(hidden)]
     pub fn empty() -> Self {
         Self {
             collected: CollectedSamples::default(),
@@ -111,7 +110,6 @@ impl MeasurementData {
     }
 
     /// Returns the nodes that are not meant to have an agent.
-    #[doc(hidden)]
     pub fn targets(&self) -> BTreeSet<NodeIndex> {
         let mut targets = self.addresses.clone();
         targets.retain(|node| !self.missing.contains_key(node));
@@ -177,7 +175,6 @@ impl dyn Testbed + '_ {
     }
 
     /// Like `measure_among`, with the given order of the probes.
-    #[doc(hidden)]
     pub fn measure_in_pattern(
         &mut self,
         nodes: &BTreeSet<NodeIndex>,

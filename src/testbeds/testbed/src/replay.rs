@@ -68,7 +68,6 @@ impl dyn Testbed + '_ {
     }
 
     /// Like [`order_replay`](Self::order_replay), with `rules` on top of every step.
-    #[doc(hidden)]
     pub fn order_replay_under(
         &mut self,
         rules: &Rules,
@@ -100,7 +99,6 @@ impl dyn Testbed + '_ {
     }
 
     /// Returns the part of a timeline that each node gets.
-    #[doc(hidden)]
     pub fn replay_requests(
         &self,
         rules: &Rules,
@@ -136,7 +134,6 @@ impl dyn Testbed + '_ {
 
     /// Has `node` validate a timeline that may have started already, and join it at its current
     /// step. Returns the backend.
-    #[doc(hidden)]
     pub fn join_replay(
         &mut self,
         node: NodeIndex,

@@ -124,7 +124,6 @@ impl KubectlError {
     }
 
     /// Returns `true` if the failure may end without any action of the user.
-    #[doc(hidden)]
     pub fn is_outage(&self) -> bool {
         match self {
             Self::Hangs { .. } => true,

@@ -24,7 +24,6 @@ impl Kubectl {
     }
 
     /// Runs a read-only `query`. Until that returns, tries it again once per `interval`.
-    #[doc(hidden)]
     pub fn hedged<T: Send + 'static, E: std::fmt::Display + Send + 'static>(
         &self,
         interval: Duration,

@@ -25,7 +25,6 @@ fn variable(name: &str) -> Option<String> {
 impl Kubectl {
     /// Returns the user's `kubectl` for a context and a configuration file. Environment variables
     /// may override the program and the timeout.
-    #[doc(hidden)]
     pub fn from_environment(
         context: Option<&str>,
         kubeconfig: Option<&Path>,
@@ -44,7 +43,6 @@ impl Kubectl {
     }
 
     /// Returns the start of a suggested `kubectl` command for the same cluster.
-    #[doc(hidden)]
     pub fn command_line(&self) -> String {
         let options = self
             .arguments
@@ -60,7 +58,6 @@ impl Kubectl {
     }
 
     /// Returns the namespace of the current context.
-    #[doc(hidden)]
     pub fn context_namespace(&self) -> Result<String, KubectlError> {
         let args = [
             "config",

@@ -85,12 +85,6 @@ impl BalancingScenario {
             .or(scenario.downcast_ref())?;
         Some((balancing, policy))
     }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_trial`")]
-    pub fn of<'a>(trial: &Trial<'a>) -> Option<(&'a Self, &'static balance::Policy)> {
-        Self::from_trial(trial)
-    }
 }
 
 impl Scenario for BalancingScenario {

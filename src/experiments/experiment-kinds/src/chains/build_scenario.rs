@@ -29,10 +29,6 @@ const CORE_POWER: f64 = 180.0 / 24.0;
 /// Maximum number of hosts.
 pub const MAX_HOSTS: usize = 1_000_000;
 
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `MAX_HOSTS`")]
-pub const MOST_HOSTS: usize = MAX_HOSTS;
-
 /// Builds the service-chain scenario from a plan. Fails if it is invalid for any of the plan's
 /// topologies.
 pub(super) fn scenario(input: &ScenarioInput) -> Result<ChainsScenario, PlanBuildError> {

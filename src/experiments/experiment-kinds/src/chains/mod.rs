@@ -14,8 +14,6 @@ mod scheduler_inputs;
 mod simulate;
 
 pub use build_scenario::MAX_HOSTS;
-#[allow(deprecated)]
-pub use build_scenario::MOST_HOSTS;
 pub use experiment_kind::ChainsReportParameters;
 pub(crate) use experiment_kind::KIND;
 pub use metrics::METRICS;

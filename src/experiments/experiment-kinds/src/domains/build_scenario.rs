@@ -20,10 +20,6 @@ use longhaul_sim::RandomStreams;
 /// Maximum number of managers. It is limited because every manager sends messages to all others.
 pub const MAX_DOMAINS: usize = 200;
 
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `MAX_DOMAINS`")]
-pub const MOST_DOMAINS: usize = MAX_DOMAINS;
-
 /// Builds the scenario from a plan. Fails if any topology does not support it.
 pub(super) fn managing(input: &ScenarioInput) -> Result<DomainsScenario, PlanBuildError> {
     let own: PlanSections = input.parse()?;

@@ -18,8 +18,6 @@ mod scenario_description;
 mod simulate;
 
 pub use build_scenario::MAX_DOMAINS;
-#[allow(deprecated)]
-pub use build_scenario::MOST_DOMAINS;
 pub(crate) use experiment_kind::KIND;
 pub(crate) use metrics::metrics;
 pub use policy::POLICIES;

@@ -8,12 +8,10 @@ mod events;
 mod experiment_kind;
 mod fault;
 mod figures;
-#[doc(hidden)]
 pub mod history;
 mod json_columns;
 mod lab;
 mod lab_file;
-#[doc(hidden)]
 pub mod lab_supervisor;
 mod metric_definition;
 mod node_command;

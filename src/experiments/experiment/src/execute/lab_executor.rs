@@ -98,7 +98,6 @@ impl LabExecutor {
     }
 
     /// Sets the `kubectl` to use if the remote hosts are Kubernetes nodes.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_kubectl(self, kubectl: Option<Kubectl>) -> Self {
         Self { kubectl, ..self }

@@ -7,7 +7,6 @@ mod lab_executor;
 mod policy_program;
 mod runner;
 mod simulation_executor;
-#[doc(hidden)]
 pub mod virtual_time;
 
 pub use estimate::{about, estimate};

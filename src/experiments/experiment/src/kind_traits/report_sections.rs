@@ -77,7 +77,6 @@ impl<'a> FigureInput<'a> {
 
     /// Returns a strategy's trial for a figure of single nodes, instances or requests, which differ
     /// between repetitions. The trials of all strategies are from the same repetition.
-    #[doc(hidden)]
     pub fn shown_trial(self, topology: usize, strategy: usize) -> Option<&'a TrialTables> {
         let repetition = self.shown_repetition(topology);
         self.on(topology, strategy)
@@ -85,7 +84,6 @@ impl<'a> FigureInput<'a> {
     }
 
     /// Returns subtitle lines that name the trials of [`Self::shown_trial`].
-    #[doc(hidden)]
     pub fn shown_trial_subtitle(self, topology: usize) -> Vec<String> {
         let mut subtitle = self.subtitle_for(topology);
         let repetition = self.shown_repetition(topology);
@@ -181,13 +179,11 @@ pub trait KindReportSections: Debug + Send + Sync {
     }
 
     /// Returns the events without which no claim on a metric could be violated.
-    #[doc(hidden)]
     fn occasions(&self, _metric: &str) -> Option<Occasions> {
         None
     }
 
     /// Returns `true` if a trial's policy has left every service where it was.
-    #[doc(hidden)]
     fn is_idle(&self, _record: &TrialRecord) -> bool {
         false
     }
@@ -283,7 +279,6 @@ impl PointDescription {
 
     /// Returns the topologies that reports show separately: each of them if the plan names any,
     /// and otherwise `None` for all together.
-    #[doc(hidden)]
     pub fn shown_topologies(&self) -> Vec<Option<usize>> {
         let mut topologies = self.topologies.iter().enumerate();
         // Stored runs hold only the resulting names.

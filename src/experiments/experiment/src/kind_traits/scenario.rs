@@ -44,7 +44,6 @@ pub trait Scenario: Any + Debug + Send + Sync {
     }
 
     /// Returns notes on settings that may not have the effect that they suggest.
-    #[doc(hidden)]
     fn notes(&self) -> Vec<String> {
         Vec::new()
     }
@@ -128,7 +127,6 @@ impl Trial<'_> {
     }
 
     /// Returns `false` if all repetitions share their layout, as with `redraw: false`.
-    #[doc(hidden)]
     pub fn has_own_layout(&self) -> bool {
         self.layout == Self::own_layout(self.streams)
     }

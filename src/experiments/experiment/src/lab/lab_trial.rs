@@ -193,7 +193,6 @@ impl<'a> LabTrial<'a> {
     }
 
     /// Starts to count the packets of each path, unless the nodes are remote.
-    #[doc(hidden)]
     pub fn count_packets(&self) -> anyhow::Result<Option<PathMeter>> {
         PathMeter::start(self.nodes(), &self.setup.launcher).context("cannot count the packets")
     }

@@ -69,7 +69,6 @@ impl TrialFiles {
     }
 
     /// Returns `true` if the nodes share this machine's file system.
-    #[doc(hidden)]
     pub fn are_local(&self) -> bool {
         matches!(self, Self::Local(_))
     }
@@ -206,7 +205,6 @@ impl TrialFiles {
     }
 
     /// Starts longhaul with `args` as a child of a remote node's file server, which needs no login.
-    #[doc(hidden)]
     pub fn host(&self, node: NodeIndex, id: usize, args: &[String]) -> anyhow::Result<()> {
         self.ask(node, &json!({"host": {"id": id, "args": args}}))
             .map(drop)
@@ -214,13 +212,11 @@ impl TrialFiles {
 
     /// Returns the states of a node's hosted programs. Fails for a local node, and for one with an
     /// earlier longhaul.
-    #[doc(hidden)]
     pub fn hosted(&self, node: NodeIndex) -> anyhow::Result<Vec<(usize, HostedState)>> {
         let states = self.ask(node, &json!("hosted"))?;
         Ok(longhaul_core::json::from_value(states)?)
     }
 
-    #[doc(hidden)]
     pub fn end_hosted(&self, node: NodeIndex, id: usize) -> anyhow::Result<()> {
         self.ask(node, &json!({ "end_hosted": id })).map(drop)
     }

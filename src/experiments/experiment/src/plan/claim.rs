@@ -283,7 +283,6 @@ fn source(document: &ClaimSourceDocument) -> Result<ClaimSource, LocatedPlanErro
 }
 
 /// Validates a short label for tables.
-#[doc(hidden)]
 pub fn label(at: &Located<String>) -> Result<String, LocatedPlanError> {
     let text = &at.value;
     if text.trim().is_empty() || text.chars().count() > 100 || text.chars().any(char::is_control) {

@@ -40,7 +40,6 @@ pub struct ScenarioInput<'a> {
     /// True if trials draw other nodes for `between: random` than this copy of the plan.
     pub(crate) redraws: bool,
     /// False for the runs of 0.4.0 and earlier, whose seeds keep their faults.
-    #[doc(hidden)]
     pub mixes_faults: bool,
     pub(crate) draw_default: DrawDefault,
     pub(crate) drawn: &'a RefCell<BTreeSet<NodeDraw>>,
@@ -55,14 +54,12 @@ pub struct ScenarioInput<'a> {
 
 impl ScenarioInput<'_> {
     /// Declares that the scenario draws nodes. Verdicts name that if all repetitions share a draw.
-    #[doc(hidden)]
     pub fn draws(&self, what: NodeDraw) {
         self.drawn.borrow_mut().insert(what);
     }
 
     /// Declares that trials depend on the order of services and nodes. Returns `false` for a stored
     /// run that must keep the listed order.
-    #[doc(hidden)]
     pub fn draws_order(&self) -> bool {
         let may_draw = self.draw_default.includes_order();
         if may_draw {
@@ -73,7 +70,6 @@ impl ScenarioInput<'_> {
 
     /// Declares that trials draw programs to take down. Returns `false` for a stored run that must
     /// keep the victims that are down already.
-    #[doc(hidden)]
     pub fn draws_running_victims(&self) -> bool {
         let may_draw = self.draw_default.has_revised_moves();
         if may_draw {
@@ -85,7 +81,6 @@ impl ScenarioInput<'_> {
     /// Declares that trials move services. Returns `false` for a stored run that must keep the
     /// rules of 0.6.0: labs ignore `startTime`, calls without sizes are no traffic, and managers
     /// move services into domains that are down.
-    #[doc(hidden)]
     pub fn has_revised_moves(&self) -> bool {
         self.has_revised_moves
             .set(self.draw_default.has_revised_moves());
@@ -95,7 +90,6 @@ impl ScenarioInput<'_> {
     /// Declares that trials run placers. Returns `false` for a stored run that must keep the rules
     /// of 0.7.0: `anew` is false by default, calls without sizes cost nothing in a placement, the
     /// trigger ignores timeouts, and policies do not see the clients.
-    #[doc(hidden)]
     pub fn has_revised_placers(&self) -> bool {
         self.has_revised_placers
             .set(self.draw_default.has_revised_placers());
@@ -103,7 +97,6 @@ impl ScenarioInput<'_> {
     }
 
     /// Warns of each strategy that places only new services, in a scenario that has none.
-    #[doc(hidden)]
     pub fn warn_of_idle_placers(&self) {
         let (cause, remedy) = if self.draw_default.has_revised_placers() {
             ("", "remove that parameter")
@@ -125,25 +118,21 @@ impl ScenarioInput<'_> {
     }
 
     /// Names the events at this time in the report.
-    #[doc(hidden)]
     pub fn label_event(&self, at: Moment, label: String) {
         self.event_labels.borrow_mut().push((at, label));
     }
 
     /// Warns of a field that does not have the effect that it suggests.
-    #[doc(hidden)]
     pub fn warn(&self, warning: &str) {
         self.warnings.borrow_mut().insert(warning.to_owned());
     }
 
     /// Returns `true` if trials are simulated, possibly in addition to a testbed.
-    #[doc(hidden)]
     pub fn is_simulated(&self) -> bool {
         self.simulator.is_some()
     }
 
     /// Returns the delays that the `matrix` of an event leads to in each topology.
-    #[doc(hidden)]
     pub fn event_delays(&self, matrix: &DelayMatrix) -> Result<Vec<DelayMatrix>, PlanBuildError> {
         let mut all = Vec::new();
         for topology in self.document.topologies.iter().flat_map(|at| &at.value) {

@@ -7,5 +7,4 @@ pub const MAX_TRIALS: u64 = 100_000;
 pub const MAX_POINTS: u64 = 10_000;
 
 /// Maximum number of repetitions of a plan or of a periodic event.
-#[doc(hidden)]
 pub const MAX_REPETITIONS: u32 = 10_000;

@@ -39,7 +39,6 @@ pub(crate) mod yaml_writer;
 
 pub use claim::ExpectedResult;
 pub use claim::definition::{Claim, ClaimSource, FavourableBoundSide, SweepPointSelection};
-#[doc(hidden)]
 pub use claim::label;
 pub(crate) use claim_bounds::decimal;
 pub(crate) use custom_figure::{CustomFigure, REQUEST, STRATEGY, TOPOLOGY};

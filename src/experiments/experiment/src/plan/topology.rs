@@ -42,7 +42,6 @@ impl Topology {
     }
 
     /// Returns the TCP settings that the plan or the topology's file asks for.
-    #[doc(hidden)]
     pub fn tcp(&self) -> Option<&TcpSettings> {
         self.impaired
             .as_ref()

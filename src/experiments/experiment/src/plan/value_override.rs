@@ -45,7 +45,6 @@ impl PlanOverride {
     }
 
     /// Parses a setting that was recorded in a run directory.
-    #[doc(hidden)]
     pub fn from_words((path, text): &(String, String)) -> Self {
         Self::new(
             path,
@@ -53,7 +52,6 @@ impl PlanOverride {
         )
     }
 
-    #[doc(hidden)]
     pub fn path(&self) -> &str {
         &self.path
     }

@@ -31,7 +31,6 @@ mod overview;
 mod page_blocks;
 mod page_builder;
 mod results;
-#[doc(hidden)]
 pub mod run_comparison;
 mod shared_links_section;
 mod simulation_comparison;
@@ -55,8 +54,6 @@ pub use results::RunMetadata;
 pub use results::RunResults;
 pub use single_trial_summary::trial_summary;
 pub use top_strategies::MAX_PICTURED;
-#[allow(deprecated)]
-pub use top_strategies::MOST_PICTURED;
 pub use trial_counts::TrialCounts;
 pub use trial_plots::{BAR_MARKS, TrialCurve, fits_one_chart, mean_point, trial_bar, trial_marks};
 pub(crate) use verdict::explain_assumptions;

@@ -303,13 +303,11 @@ impl super::Report {
     }
 
     /// Like [`Self::summary`], without the evidence of the claims that hold.
-    #[doc(hidden)]
     pub fn brief(&self, columns: Option<usize>) -> Vec<Message> {
         self.summary.brief(columns)
     }
 
     /// Returns the line that answers the plan's question.
-    #[doc(hidden)]
     pub fn answer(&self) -> Vec<Message> {
         self.summary.answer.iter().map(Message::verdict).collect()
     }

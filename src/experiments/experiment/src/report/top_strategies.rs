@@ -11,10 +11,6 @@ use super::results::{RunMetadata, RunResults};
 /// Maximum number of strategies that remain distinguishable in a figure.
 pub const MAX_PICTURED: usize = 30;
 
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `MAX_PICTURED`")]
-pub const MOST_PICTURED: usize = MAX_PICTURED;
-
 /// The subset of a run's results that is shown in figures.
 pub(super) struct TopStrategyResults {
     description: RunDescription,

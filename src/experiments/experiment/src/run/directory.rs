@@ -91,7 +91,6 @@ impl RunDirectory {
     }
 
     /// Returns the overrides that were recorded for the run in `path`.
-    #[doc(hidden)]
     pub fn recorded_settings(path: &Path) -> Result<Vec<PlanOverride>, DirectoryError> {
         if !path.join("plan.json").exists() {
             return Ok(Vec::new());

@@ -32,7 +32,6 @@ pub use file_operations::write_atomic;
 pub(crate) use file_operations::{file_error, read_json, remove};
 pub use layout::CONVERSATION;
 pub(crate) use layout::TRIALS;
-#[doc(hidden)]
 pub use lock::RunLock;
 pub(crate) use missing_trials::{list_trials, missing_trials};
 pub(crate) use network_consistency::NetworkConsistencyCheck;

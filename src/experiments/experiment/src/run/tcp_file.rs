@@ -24,7 +24,6 @@ impl RunDirectory {
 
     /// Returns the distinct TCP settings that these trials have recorded, each with its number of
     /// trials.
-    #[doc(hidden)]
     pub fn tcp_states(
         &self,
         records: &[TrialRecord],

@@ -10,7 +10,6 @@ use longhaul_sim::RandomStreams;
 
 impl Plan {
     /// Counts `trials` without the copies at a sweep point that repeats the plan as written.
-    #[doc(hidden)]
     pub fn count_distinct(&self, trials: &[Trial]) -> usize {
         let metadata = CampaignMetadata::new(self, &BTreeMap::new());
         let ids = trials.iter().map(|trial| metadata.original(trial.id));

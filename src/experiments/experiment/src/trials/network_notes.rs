@@ -10,7 +10,6 @@ use crate::plan::{PlanOverride, Topology, sweep};
 
 impl Plan {
     /// Returns the distinct notes on the topologies and scenarios of all sweep points.
-    #[doc(hidden)]
     pub fn notes(&self) -> Vec<String> {
         let mut notes = self.notes_on_text().unwrap_or_default();
         for point in &self.points {

@@ -58,7 +58,6 @@ pub struct Plan {
 
 impl Plan {
     /// Returns the warnings about fields that have no effect.
-    #[doc(hidden)]
     pub fn warnings(&self) -> &BTreeSet<String> {
         &self.warnings
     }

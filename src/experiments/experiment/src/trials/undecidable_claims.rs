@@ -8,7 +8,6 @@ use longhaul_report::statistics::{IntervalMethod, MIN_TOPOLOGIES, TrialValues};
 
 impl Plan {
     /// Returns a note for each claim that needs more repetitions than the plan has.
-    #[doc(hidden)]
     pub fn undecidable_claims(&self) -> Vec<String> {
         let repetitions = counted(self.repetitions as usize, "repetition");
         self.claims

@@ -17,13 +17,11 @@ use nix::unistd::dup2_stderr;
 use serde::{Deserialize, Serialize};
 use tracing::{Level, Metadata};
 
-#[doc(hidden)]
 pub use capture::{LogLine, capture, inherit, show};
 #[cfg(feature = "program")]
 pub use subscriber::{set_verbosity, start};
 
 /// The detail of the log.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verbosity {
@@ -71,7 +69,6 @@ impl Verbosity {
 }
 
 /// Keeps the log of a new daemon on the terminal until it is dropped.
-#[doc(hidden)]
 pub struct StartupLog {
     /// The daemon's own standard error, if anything is logged.
     detached: Option<OwnedFd>,
@@ -100,7 +97,6 @@ impl Drop for StartupLog {
 }
 
 /// Logs the error of an operation whose failure need not stop the caller.
-#[doc(hidden)]
 pub trait OrLog<T> {
     /// Returns the value, or logs the error after `failure`, such as "cannot remove the socket".
     #[track_caller]

@@ -44,7 +44,6 @@ pub fn start() {
 }
 
 /// Logs longhaul's own events, in addition to those that `RUST_LOG` selects.
-#[doc(hidden)]
 pub fn set_verbosity(verbosity: Verbosity) {
     VERBOSITY.get_or_init(|| verbosity);
     install(None);

@@ -4,9 +4,7 @@
 mod directory_removal;
 pub mod output_directory;
 pub mod overwrite_policy;
-#[doc(hidden)]
 pub mod run_memory;
-#[doc(hidden)]
 pub mod scratch_folder;
 
 use std::fs::{File, Metadata, OpenOptions, Permissions};
@@ -21,7 +19,6 @@ use crate::remedy;
 use crate::sanitize::shown_path;
 
 pub use directory_removal::remove_all;
-#[doc(hidden)]
 pub use directory_removal::{discard_all, discard_file};
 
 /// The path that denotes standard output.

@@ -178,7 +178,6 @@ pub fn make(folder: &Path) -> Result<(), OutputDirectoryError> {
 ///
 /// Tests that look at no picture set `LONGHAUL_SVG_ONLY`, since an unoptimised build spends most of
 /// its time on the other formats.
-#[doc(hidden)]
 pub fn picture_extensions() -> &'static [&'static str] {
     if std::env::var_os("LONGHAUL_SVG_ONLY").is_some() {
         &["svg"]
@@ -259,7 +258,6 @@ pub(super) fn free_name(folder: &Path, name: &OsStr, separator: &str) -> PathBuf
 }
 
 /// Returns the lines that name an output folder, and the new place of its earlier content.
-#[doc(hidden)]
 pub fn pointers(folder: &Path, moved: Option<&Path>) -> Vec<Message> {
     let mut lines: Vec<_> = moved_line(moved).lines().map(Message::pointer).collect();
     lines.push(Message::pointer(format!("files: {}", folder.display())));

@@ -96,7 +96,6 @@ pub fn suggest_or_list(wanted: &str, known: &[&str]) -> String {
 }
 
 /// Like [`suggest_or_list`], with another plural noun for the names.
-#[doc(hidden)]
 pub fn suggest_or_list_as(noun: &str, wanted: &str, known: &[&str]) -> String {
     suggest(wanted, known.iter().copied()).unwrap_or_else(|| {
         let first = known.iter().take(MAX_LISTED);

@@ -1,6 +1,5 @@
 //! Node names, addresses and indices.
 
-#[doc(hidden)]
 pub mod lookup;
 mod name;
 mod node;

@@ -42,12 +42,6 @@ impl DeclaredUnit {
             .or_else(|| rate_unit(text.trim()).bits().map(Self::Rate))
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_name`")]
-    pub fn of(text: &str) -> Option<Self> {
-        Self::from_name(text)
-    }
-
     pub fn time(self) -> Option<DelayUnit> {
         if let Self::Time(unit) = self {
             Some(unit)

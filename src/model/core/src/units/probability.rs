@@ -47,12 +47,6 @@ impl Probability {
         ((self.0 as u64 * u32::MAX as u64 + WHOLE as u64 / 2) / WHOLE as u64) as u32
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `to_kernel_u32`")]
-    pub const fn of_u32(self) -> u32 {
-        self.to_kernel_u32()
-    }
-
     /// Returns the probability as a fraction from 0 to 1.
     pub fn as_f64(self) -> f64 {
         f64::from(self.0) / f64::from(WHOLE)
@@ -126,7 +120,6 @@ fn syntax_error(text: &str) -> UnitError {
 
 impl Probability {
     /// Returns the probability that at least one of two independent events occurs.
-    #[doc(hidden)]
     #[must_use]
     pub fn either(self, other: Self) -> Self {
         let whole = u64::from(Self::ONE.billionths());

@@ -15,10 +15,6 @@ use crate::decode::{self, Seed, with_source};
 /// Maximum number of errors reported for a file.
 pub const MAX_ERRORS: usize = 20;
 
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `MAX_ERRORS`")]
-pub const MOST_MISTAKES: usize = MAX_ERRORS;
-
 /// Maximum total number of bytes parsed, summed over the repeated passes that collect errors.
 const MAX_TOTAL_BYTES: usize = 20_000_000;
 

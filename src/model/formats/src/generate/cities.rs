@@ -133,7 +133,6 @@ pub fn parse_cities(file: &str, bytes: &[u8]) -> Result<Vec<City>, ReadError> {
 }
 
 /// Like [`parse_cities`], but also returns a note that lists the unused columns.
-#[doc(hidden)]
 pub fn parse_cities_with_note(
     file: &str,
     bytes: &[u8],

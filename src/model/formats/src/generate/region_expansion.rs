@@ -55,7 +55,6 @@ impl<'a> Spread<'a> {
     }
 
     /// Like [`Self::listed`], but also returns a note that lists the unused columns.
-    #[doc(hidden)]
     pub fn listed_with_note(
         table: &'a RegionTable,
         file: &str,

@@ -10,7 +10,6 @@ use std::collections::{BTreeSet, HashMap};
 pub use crate::routes::LinkEffects;
 pub use containerlab::recognises as is_containerlab;
 pub(crate) use error::TopologyProblem;
-#[doc(hidden)]
 pub use kollaps::parse_schedule_with_links;
 pub use kollaps::{TopologySchedule, TopologyStep, parse_schedule};
 
@@ -27,7 +26,6 @@ use longhaul_core::units::{Probability, Span};
 use longhaul_matrix::{DelayMatrix, Metadata};
 
 /// Maximum number of nodes in a topology, including bridges.
-#[doc(hidden)]
 pub const MAX_VERTICES: usize = 2_048;
 
 /// An error and its line number, which is 0 if the error concerns the whole file.
@@ -95,7 +93,6 @@ pub fn parse_topology(
 }
 
 /// Like [`parse_topology`], but also returns the links, unless there are too many.
-#[doc(hidden)]
 pub fn parse_topology_with_links(
     file: &str,
     bytes: &[u8],

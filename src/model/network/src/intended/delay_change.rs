@@ -15,7 +15,6 @@ pub enum DelayChange {
 
 impl DelayChange {
     /// Returns the change of each direction, if this is the change of a round trip.
-    #[doc(hidden)]
     #[must_use]
     pub fn halved(self) -> Self {
         let (Self::To(rtt) | Self::Plus(rtt) | Self::Minus(rtt)) = self;

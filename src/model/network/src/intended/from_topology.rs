@@ -31,12 +31,6 @@ impl IntendedNetwork {
             ..Self::plain(matrix)
         })
     }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_topology`")]
-    pub fn of_topology(topology: TopologyPaths) -> Result<Self, ImpairmentFileErrorKind> {
-        Self::from_topology(topology)
-    }
 }
 
 pub(super) fn impairment(effects: LinkEffects, jitter: JitterShape) -> Impairment {

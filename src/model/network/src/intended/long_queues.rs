@@ -12,7 +12,6 @@ const LONG: Span = Span::from_millis(1_000);
 
 impl IntendedNetwork {
     /// Returns the [`long_queue_remark`] for all paths and their services.
-    #[doc(hidden)]
     pub fn long_queue_remark(&self) -> Option<String> {
         let paths = self.paths.iter().flat_map(|(&(from, to), path)| {
             let services = path.ports.iter().map(|(_, impairment)| impairment);

@@ -43,7 +43,6 @@ pub(super) fn fold(name: &str) -> String {
 impl IntendedNetwork {
     /// Returns the matrix index of each member. Matches by node or service name, and also by region
     /// if that leaves any member unmatched.
-    #[doc(hidden)]
     pub fn entries(&self, nodes: &[LookupNode]) -> Vec<Option<NodeIndex>> {
         let names = self.matrix.names();
         let by_name: Vec<Option<NodeIndex>> =
@@ -86,7 +85,6 @@ impl IntendedNetwork {
 
     /// Builds the network between `nodes`, each of which is given with the table entry whose
     /// impairments it gets.
-    #[doc(hidden)]
     pub fn for_nodes(&self, nodes: &[(NodeName, NodeIndex)]) -> Result<Self, MatrixError> {
         let mut spread = self.spread(nodes)?;
         let mut networks = self.networks.clone();
@@ -102,7 +100,6 @@ impl IntendedNetwork {
 
     /// Replaces the impairments of all paths, and the IP networks that are reached through each
     /// node.
-    #[doc(hidden)]
     pub fn with_network(mut self, network: NetworkImpairments) -> Result<Self, MatrixError> {
         let n = self.matrix.len();
         let delays = network.paths.iter().map(|path| path.all.delay).collect();
@@ -121,7 +118,6 @@ impl IntendedNetwork {
     }
 
     /// Renames the entries. `names` must have one name per entry.
-    #[doc(hidden)]
     pub fn renamed(mut self, names: Vec<NodeName>) -> Result<Self, MatrixError> {
         self.matrix = DelayMatrix::new(names, self.matrix.delays().to_vec())?;
         Ok(self)

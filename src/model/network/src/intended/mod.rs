@@ -49,33 +49,26 @@ use std::sync::Arc;
 use ipnet::IpNet;
 
 pub use access_links::LinkChange;
-#[doc(hidden)]
 pub use access_profile::{AccessProfile, ProfileFigures, UnknownProfile};
-#[doc(hidden)]
 pub use changes::{ChangedSetting, NetworkChanges, NetworkState};
 pub use error::{ImpairmentFileErrorKind, NetworkLoadError};
 pub use file_loader::is_impairment_file;
 pub use long_queues::long_queue_remark;
 pub use longhaul_shaping::PathOverride;
-#[doc(hidden)]
 pub use lookup_table::{EncodedTable, LookupNode, find_region};
 pub use mtu::{InvalidMtu, Mtu};
 pub use node_resolver::Regions;
 pub use path_rule::{DelayChange, PathChanges, PathRule, RateOrNone};
 pub(crate) use provenance::{ImpairmentProvenance, ProvenanceTable};
 pub use row_edits::RowChanges;
-#[doc(hidden)]
 pub use rule_fields::{RULE_FIELDS, RuleField};
-#[doc(hidden)]
 pub use rules::{
     ActiveFault, ActiveRejection, AffectedServices, Expiry, FaultCommand, NameScope, NodeRejection,
     NodeRules, PacketClass, Partition, PortFilter, RefreshStamp, Rejection, RejectionSettings,
     RuleChange, RuleError, Rules, ServerFilter,
 };
 pub(crate) use shared_links::{LinkProvenance, LinkSet, SharedLinkError, converge};
-#[doc(hidden)]
 pub use shared_links::{LinkState, link_notes};
-#[doc(hidden)]
 pub use tcp_settings::{BufferSize, CongestionControl, InvalidTcpSetting, TcpSettings};
 pub use traffic_selector::{TrafficSelector, TrafficSelectorError};
 
@@ -176,13 +169,11 @@ impl IntendedNetwork {
     }
 
     /// Returns the TCP settings of a lab that is started for this file.
-    #[doc(hidden)]
     pub const fn tcp(&self) -> &TcpSettings {
         &self.tcp
     }
 
     /// Overrides the file's TCP settings with the fields that `tcp` sets.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_tcp(mut self, tcp: TcpSettings) -> Self {
         self.tcp = tcp.or(&self.tcp);
@@ -220,7 +211,6 @@ impl IntendedNetwork {
 
     /// Replaces the delays, paths and downlinks with others for the same nodes. The caller ensures
     /// that they are valid and agree.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_paths(
         mut self,
@@ -301,7 +291,6 @@ impl IntendedNetwork {
     }
 
     /// Makes these paths lose every packet, including those of services and exceptions.
-    #[doc(hidden)]
     #[must_use]
     pub fn cutting(mut self, paths: impl IntoIterator<Item = (NodeIndex, NodeIndex)>) -> Self {
         for (from, to) in paths {

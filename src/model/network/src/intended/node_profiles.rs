@@ -10,7 +10,6 @@ use longhaul_shaping::{AccessLink, QueueConfig};
 impl IntendedNetwork {
     /// Gives nodes their profiles, like `profile` under `nodes` in a file. The network must have no
     /// rules for services.
-    #[doc(hidden)]
     pub fn with_access_profiles(
         mut self,
         profiles: &BTreeMap<NodeIndex, AccessProfile>,

@@ -37,20 +37,12 @@ impl Regions {
         Self { all }
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `new`")]
-    pub fn of<N: ToString>(names: &[N], homes: &[NodeIndex]) -> Self {
-        Self::new(names, homes)
-    }
-
     /// Returns the name of each region, with a membership flag per node.
-    #[doc(hidden)]
     pub fn iter(&self) -> impl Iterator<Item = (&str, &[bool])> {
         self.all.iter().map(|(name, inside)| (&**name, &**inside))
     }
 
     /// Adds a group, unless one of this name exists.
-    #[doc(hidden)]
     pub fn add(&mut self, name: &str, inside: Vec<bool>) {
         if self.all.iter().all(|(known, _)| known != name) {
             self.all.push((name.to_owned(), inside));

@@ -88,13 +88,11 @@ impl PathRule {
     }
 
     /// Returns a rule that matches all paths and sets nothing yet.
-    #[doc(hidden)]
     pub fn everywhere() -> Self {
         Self(Rule::default())
     }
 
     /// Sets a field from text.
-    #[doc(hidden)]
     pub fn set(&mut self, field: RuleField, text: &str) -> Result<(), ImpairmentFileErrorKind> {
         self.0
             .set(field, text)
@@ -102,7 +100,6 @@ impl PathRule {
     }
 
     /// Returns a rule with only the delay of this one, and a rule with all the rest.
-    #[doc(hidden)]
     pub fn split_delay(&self) -> (Self, Self) {
         let mut delay = self.filtered(|field| field == "delay");
         (delay.0.uplink, delay.0.downlink) = (None, None);
@@ -117,7 +114,6 @@ impl PathRule {
     }
 
     /// Applies the rule's fields, except the delay, to `impairment`, ignoring the rule's endpoints.
-    #[doc(hidden)]
     pub fn on(&self, impairment: Impairment) -> Result<Impairment, ImpairmentFileErrorKind> {
         self.0.check().map_err(|(_, problem)| problem)?;
         let shape = match self.0.distribution.as_ref().map(|at| &at.value) {

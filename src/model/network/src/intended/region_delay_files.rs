@@ -31,7 +31,6 @@ impl IntendedNetwork {
 
     /// Returns the delay within a region, or else `local_delay`. Unless that is zero, it also
     /// replaces the value of a built-in table.
-    #[doc(hidden)]
     pub fn within_or(&self, region: NodeIndex, local_delay: Delay) -> Delay {
         if self.is_within_built_in && local_delay > Delay::ZERO {
             return local_delay;
@@ -43,7 +42,6 @@ impl IntendedNetwork {
     ///
     /// The matrix may have delays within regions, `delays` needs no list of regions, and rules may
     /// name the `nodes` and their services.
-    #[doc(hidden)]
     pub fn load_for_members(
         path: &Path,
         beside: &ImpairmentTableFiles,

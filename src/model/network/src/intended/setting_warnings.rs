@@ -32,7 +32,6 @@ impl IntendedNetwork {
         texts(self.note_messages())
     }
 
-    #[doc(hidden)]
     pub fn note_messages(&self) -> Vec<Message> {
         self.setting_remarks()
             .into_iter()
@@ -155,7 +154,6 @@ impl IntendedNetwork {
     }
 
     /// Returns the remarks of the file's reader and the [`notes`](Self::notes), without a prefix.
-    #[doc(hidden)]
     pub fn input_notes(&self) -> Vec<String> {
         let mut all = self.matrix.remarks().to_vec();
         all.extend(self.setting_remarks());

@@ -26,7 +26,6 @@ pub(crate) fn is_lossy(path: &PathImpairments) -> bool {
 impl IntendedNetwork {
     /// Returns `true` if `rule`, which has been applied to its link or to `paths`, sets a burst
     /// length without loss.
-    #[doc(hidden)]
     pub fn is_burst_length_unused(&self, rule: &PathRule, paths: &[NodePair]) -> bool {
         if !rule.has_burst_length() || rule.has_loss() {
             return false;

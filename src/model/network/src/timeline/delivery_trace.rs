@@ -40,7 +40,6 @@ pub fn parse_deliveries(file: &str, text: &str) -> Result<DeliveryTrace, TraceEr
 
 impl DeliveryTrace {
     /// Converts the result of [`parse_delivery_instants`] into rates.
-    #[doc(hidden)]
     pub fn from_instants(instants: &[u64]) -> Self {
         let length = instants.last().copied().unwrap_or_default();
         Self {
@@ -52,7 +51,6 @@ impl DeliveryTrace {
 
 /// Parses the delivery times of a trace, in milliseconds. They must be in ascending order, and the
 /// last must not be 0.
-#[doc(hidden)]
 pub fn parse_delivery_instants(file: &str, text: &str) -> Result<Vec<u64>, TraceError> {
     let mut instants: Vec<u64> = Vec::new();
     for (line, number) in text.trim_end().lines().zip(1u64..) {
@@ -181,7 +179,6 @@ impl Trace {
     }
 
     /// Like [`add_rates`](Self::add_rates), for a link or its direction that starts at `from`.
-    #[doc(hidden)]
     pub fn add_link_rates(
         &mut self,
         (name, from): (&str, Option<&str>),

@@ -36,12 +36,9 @@ pub(crate) use loss_scaling::with_share;
 pub use schedule_file::{Schedule, ScheduleError, ScheduleStep, StepIntervalError, parse_schedule};
 pub use step_change::{StepChange, changes, changes_from};
 pub use step_updates::{PathUpdate, StepUpdate};
-#[doc(hidden)]
 pub use table_timeline::TableTimeline;
 pub use time_offset::{LATEST, TimeOffsetError, parse_moment};
-#[doc(hidden)]
 pub use trace::{DelaySeries, TraceTarget, TraceViewError};
-#[doc(hidden)]
 pub use trace::{
     LogError, LogScan, PathFilter, SelectionError, SkippedLines, TimeBound, TraceInput,
     TraceOptions, TraceSample, TraceScan, TraceSelection, scan_logs,

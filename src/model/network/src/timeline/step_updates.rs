@@ -16,7 +16,6 @@ pub struct StepUpdate {
     /// The downlinks that change; `None` removes one.
     pub downlinks: Vec<(NodeIndex, Option<AccessLink>)>,
     /// The directions of shared links that are new or have other settings.
-    #[doc(hidden)]
     pub links: Vec<Arc<Hop>>,
 }
 
@@ -40,7 +39,6 @@ impl Timeline {
     }
 
     /// Iterates over the network of each step, with its service rules and downlinks.
-    #[doc(hidden)]
     pub fn intents(&self) -> impl Iterator<Item = NetworkImpairments> {
         let mut network = self.unimpaired();
         (0..self.steps().len()).map(move |step| {

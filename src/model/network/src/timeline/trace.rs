@@ -183,7 +183,6 @@ impl Trace {
     }
 
     /// Returns the length of the selected part, if the file goes on after it.
-    #[doc(hidden)]
     pub fn window_length(&self) -> Option<Span> {
         self.window_length
     }
@@ -204,7 +203,6 @@ impl Trace {
     }
 
     /// Returns `true` if the trace changes any link.
-    #[doc(hidden)]
     pub fn changes_links(&self) -> bool {
         !self.shared_links.is_empty()
     }

@@ -48,7 +48,6 @@ impl TraceError {
     }
 
     /// Returns `true` if the trace lasts longer than a replay can.
-    #[doc(hidden)]
     pub fn is_too_long(&self) -> bool {
         matches!(
             *self.problem,
@@ -57,7 +56,6 @@ impl TraceError {
     }
 
     /// Returns `true` if the file has times, but does not say what changes at them.
-    #[doc(hidden)]
     pub fn lacks_names(&self) -> bool {
         matches!(*self.problem, TraceErrorKind::NoHeader("from"))
     }

@@ -12,7 +12,6 @@ use super::{PortRange, ProtocolPorts, TransportProtocol};
 use crate::PortSide;
 
 impl PortRange {
-    #[doc(hidden)]
     pub const ALL: Self = Self {
         first: 1,
         last: u16::MAX,
@@ -21,13 +20,11 @@ impl PortRange {
     };
 
     /// Returns `true` if the range has every port.
-    #[doc(hidden)]
     pub const fn is_full(self) -> bool {
         self.width() == Self::ALL.width()
     }
 
     /// Returns `true` unless the range is limited to other hosts than `address`.
-    #[doc(hidden)]
     pub fn is_on(self, address: IpAddr) -> bool {
         self.host.is_none_or(|host| host.contains(&address))
     }
@@ -39,7 +36,6 @@ impl PortRange {
 }
 
 impl ProtocolPorts {
-    #[doc(hidden)]
     pub const fn host(self) -> Option<IpNet> {
         match self {
             Self::Port(_, ports) => ports.host,
@@ -48,7 +44,6 @@ impl ProtocolPorts {
     }
 
     /// Returns the TCP and UDP ports of this service on `host`.
-    #[doc(hidden)]
     pub fn on_host(self, host: IpNet) -> impl Iterator<Item = Self> {
         let ports = PortRange {
             host: Some(host.trunc()),
@@ -60,7 +55,6 @@ impl ProtocolPorts {
     }
 
     /// Returns the same ports on any host.
-    #[doc(hidden)]
     #[must_use]
     pub const fn on_any_host(mut self) -> Self {
         if let Self::Port(_, ports) = &mut self {
@@ -70,7 +64,6 @@ impl ProtocolPorts {
     }
 
     /// Makes a service on a host match only the packets that have this host on `side`.
-    #[doc(hidden)]
     #[must_use]
     pub const fn with_host_as(mut self, side: PortSide) -> Self {
         if let Self::Port(_, ports) = &mut self
@@ -82,7 +75,6 @@ impl ProtocolPorts {
     }
 
     /// Returns the traffic that belongs to both services.
-    #[doc(hidden)]
     pub fn intersection(self, other: Self) -> Option<Self> {
         if self.covers(&other) {
             return Some(other);

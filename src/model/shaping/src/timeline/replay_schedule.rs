@@ -13,7 +13,6 @@ use longhaul_core::units::Span;
 pub const MAX_SWITCHES: usize = 250_000;
 
 /// Maximum ratio between the lengths of the longest and the shortest packet-delivery trace.
-#[doc(hidden)]
 pub const MAX_TRACE_RATIO: u64 = 1_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

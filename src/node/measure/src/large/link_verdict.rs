@@ -60,7 +60,6 @@ impl LinkVerdict {
 
 impl RateTestRequest {
     /// Creates a stream that sends at the rate `offered`.
-    #[doc(hidden)]
     pub fn offering(offered: Rate, queue: Span) -> Self {
         Self {
             rate: rate(offered.bits_per_second() as f64 / SURPLUS),
@@ -69,7 +68,6 @@ impl RateTestRequest {
     }
 
     /// Returns the size of the stream's frames in bytes.
-    #[doc(hidden)]
     pub fn frame_size(self, ipv6: bool) -> usize {
         frame_size(datagram_size(self.rate), ipv6)
     }

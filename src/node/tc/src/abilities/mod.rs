@@ -36,7 +36,6 @@ pub fn probe() -> KernelCapabilities {
 
 /// Like [`probe`], without the probes that the kernel is slow to clean up after. Packet sockets are
 /// assumed to work, as opening one reports its own error.
-#[doc(hidden)]
 pub fn probe_quickly() -> KernelCapabilities {
     probe_with(|| {
         let skipped =

@@ -154,7 +154,6 @@ impl KernelTc {
 
     /// Sets the other nodes on the interface's link, for packets whose impairment depends on their
     /// receiver.
-    #[doc(hidden)]
     pub fn set_neighbours(&mut self, neighbours: Vec<Neighbour>) {
         self.neighbours = neighbours;
     }

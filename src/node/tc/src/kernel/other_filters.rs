@@ -13,7 +13,6 @@ const METADATA: &str = "the root qdisc may choose classes by marks or cgroups, w
 const EARLIER: &str = "packets that another program's egress filter accepts are not impaired, unless its preference is above 19529";
 
 /// Describes the ways in which an interface's filters may defeat a change, or the reverse.
-#[doc(hidden)]
 pub fn filter_caveats(connection: &mut Connection, interface: u32) -> Result<Vec<String>, TcError> {
     let mut caveats = Vec::new();
 

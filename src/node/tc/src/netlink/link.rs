@@ -220,7 +220,6 @@ pub fn add_address(link: &Link, address: IpAddr, prefix_length: u8) -> Request {
 }
 
 /// Gives a link a permanent address that is used only where it has no other of that scope.
-#[doc(hidden)]
 pub fn add_deprecated_address(link: &Link, address: IpAddr, prefix_length: u8) -> Request {
     let mut request = add_address(link, address, prefix_length);
     if let RouteNetlinkMessage::NewAddress(message) = &mut request.message {

@@ -38,7 +38,6 @@ impl LinkMonitor {
 
     /// Like [`open`](Self::open), but a new root qdisc and the removal of a qdisc, class or filter
     /// also count as a change of its link. Such a change has no name.
-    #[doc(hidden)]
     pub fn open_with_traffic_control() -> io::Result<Self> {
         Self::subscribe(LINKS | TRAFFIC_CONTROL)
     }

@@ -10,7 +10,6 @@
 
 mod connection;
 mod error;
-#[doc(hidden)]
 pub mod fuzzing;
 pub mod link;
 pub mod link_monitor;

@@ -110,7 +110,6 @@ pub fn only_interface(connection: &mut Connection) -> Result<Link, InterfaceDete
 }
 
 /// A route that only some packets take: one of policy routing, or a next hop of a multipath route.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct ConditionalRoute {
     pub network: IpNet,
@@ -118,7 +117,6 @@ pub struct ConditionalRoute {
     pub gateway: Option<IpAddr>,
 }
 
-#[doc(hidden)]
 pub fn conditional_routes(
     connection: &mut Connection,
 ) -> Result<Vec<ConditionalRoute>, NetlinkError> {
@@ -166,7 +164,6 @@ pub fn conditional_routes(
 }
 
 /// Returns the index of the outgoing interface and any gateway, or `None` if the address is local.
-#[doc(hidden)]
 pub fn outgoing(
     connection: &mut Connection,
     address: IpAddr,

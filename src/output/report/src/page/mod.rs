@@ -9,7 +9,6 @@ use crate::plot::Picture;
 pub(crate) use attachments::{Attachment, ListItem};
 pub use html::html;
 pub(crate) use html::html_with_attachments;
-#[doc(hidden)]
 pub use html::{ANSWER_SECTION, DiagramFigure, SectionFigure, html_with};
 
 #[derive(Debug, Clone, PartialEq, Default)]

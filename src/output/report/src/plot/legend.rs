@@ -184,7 +184,6 @@ fn style_index(number: usize) -> usize {
 
 /// Returns a category that has the colour of category `colour`, and the dash pattern and marker of
 /// category `dashes`.
-#[doc(hidden)]
 pub fn mixed_category(colour: usize, dashes: usize) -> usize {
     (0..5)
         .map(|round| colour % CATEGORY_COUNT + round * CATEGORY_COUNT)

@@ -39,30 +39,22 @@ mod time_series;
 mod topology;
 mod trial_marks;
 
-#[doc(hidden)]
 pub use arcs::{ArcDiagram, ArcRow, TrafficArc, arcs};
 pub use axes::{Axis, AxisScale};
 pub use bars::{Bar, BarChart, BarGroup, bars};
 pub use boxes::{BoxPlot, BoxSeries, boxes};
 pub use cdf::{ErrorCdf, error_cdf};
-#[doc(hidden)]
 pub use diagram::Diagram;
-#[doc(hidden)]
 pub use domain_map::DomainMap;
 pub use export::{ENDINGS, PlotError, converted, png};
-#[doc(hidden)]
 pub use forest::{ForestPanel, ForestRow, forest};
 pub use grid::{GridCell, GridChart, grid};
 pub use heat_map::heat_map;
-#[doc(hidden)]
 pub use lanes::{BarKind, LaneBar, SwimlaneChart, lanes};
-#[doc(hidden)]
 pub use legend::mixed_category;
 pub use lines::{Line, LineChart, LinePoint, lines};
-#[doc(hidden)]
 pub use link_map::{LinkDirection, LinkMap, link_map};
 pub use page_format::PageFormat;
-#[doc(hidden)]
 pub use panels::panels;
 pub(super) use path_graphs::{graph_id, path_graphs};
 pub use picture::Picture;
@@ -70,7 +62,6 @@ pub use stacks::{StackPanel, StackSegment, StackedBarChart, stacks};
 pub(super) use svg::EscapedXml;
 pub use time_series::{DelayTimeSeries, PathSeries, ProbePoint, course};
 pub use topology::{PlacementDiagram, TopologyLink, TopologyNode, topology};
-#[doc(hidden)]
 pub use trial_marks::{MAX_TRIAL_DOTS, MarkStyle};
 
 /// The default width of a picture.

@@ -16,7 +16,6 @@ use super::path_tables::{align, empty_table};
 use super::result_files::json;
 pub use dry_run::{plan_details, plan_json};
 pub use judge::{LabelledProbe, MeasurementConditions, StepResult, judge, label};
-#[doc(hidden)]
 pub use queued_probes::exclude_queued;
 pub use results::{results_json, results_lines, results_messages, results_table, samples_csv};
 
@@ -152,7 +151,6 @@ pub fn switch_line(timeline: &Timeline, summary: &SwitchSummary) -> String {
 }
 
 /// Like [`switch_line`], with the number of paths that the step changes instead of its timing.
-#[doc(hidden)]
 pub fn brief_switch_line(timeline: &Timeline, summary: &SwitchSummary) -> String {
     let step = timeline.steps().get(summary.step);
     // The first step lists all impaired paths, whatever they had before.

@@ -113,7 +113,6 @@ pub fn results_lines(results: &[StepResult], labelled: &[LabelledProbe]) -> (Vec
 }
 
 /// Returns the [`results_lines`] with their roles.
-#[doc(hidden)]
 pub fn results_messages(
     results: &[StepResult],
     labelled: &[LabelledProbe],

@@ -39,7 +39,6 @@ impl EstimateFormat<'_> {
     }
 
     /// Formats a mean with an interval that need not be symmetric.
-    #[doc(hidden)]
     pub fn with_ends(&self, mean: f64, (low, high): (f64, f64)) -> String {
         let half = self.format(high - mean, false);
         if half == self.format(mean - low, false) {
@@ -50,7 +49,6 @@ impl EstimateFormat<'_> {
     }
 
     /// Formats a mean with the range of its values, unless all of them print alike.
-    #[doc(hidden)]
     pub fn with_range(&self, mean: f64, (low, high): (f64, f64)) -> String {
         let to = if low < 0.0 { " to " } else { "–" };
         let [mean, low, high] = [mean, low, high].map(|value| self.format(value, self.signed));

@@ -34,12 +34,6 @@ impl MeanEstimate {
         Self::at_look(values, 0)
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_samples`")]
-    pub fn of(values: &[f64]) -> Option<Self> {
-        Self::from_samples(values)
-    }
-
     fn at_look(values: &[f64], look: u32) -> Option<Self> {
         let values = finite(values);
         let n = values.len();
@@ -58,12 +52,6 @@ impl MeanEstimate {
         let half = self.half.unwrap_or(0.0);
         (self.mean - half, self.mean + half)
     }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `bounds`")]
-    pub fn ends(&self) -> (f64, f64) {
-        self.bounds()
-    }
 }
 
 /// The minimum, quartiles and maximum of a sample, as drawn in a box plot.
@@ -80,10 +68,6 @@ pub struct FiveNumberSummary {
     pub high: f64,
 }
 
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `FiveNumberSummary`")]
-pub type Five = FiveNumberSummary;
-
 impl FiveNumberSummary {
     /// Summarizes samples in any order, ignoring non-finite ones. Returns `None` if none remain.
     pub fn from_samples(values: &[f64]) -> Option<Self> {
@@ -96,12 +80,6 @@ impl FiveNumberSummary {
             upper: quantile(&values, 0.75)?,
             high: quantile(&values, 1.0)?,
         })
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_samples`")]
-    pub fn of(values: &[f64]) -> Option<Self> {
-        Self::from_samples(values)
     }
 }
 

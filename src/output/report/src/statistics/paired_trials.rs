@@ -31,13 +31,11 @@ impl TrialValues {
 
     /// Widens the confidence intervals for interim analysis number `look` of a sequential
     /// experiment, which adds trials until the result is clear.
-    #[doc(hidden)]
     #[must_use]
     pub fn at_look(self, look: u32) -> Self {
         Self { look, ..self }
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn with_method(self, method: IntervalMethod) -> Self {
         Self {
@@ -47,7 +45,6 @@ impl TrialValues {
     }
 
     /// Returns the confidence interval of the mean, if there is one.
-    #[doc(hidden)]
     pub fn interval(&self) -> Option<(f64, f64)> {
         match self.method {
             Some(method) => method.mean(self).map(|interval| interval.ends),
@@ -59,7 +56,6 @@ impl TrialValues {
     }
 
     /// Returns the confidence interval of the mean difference from `other`, if there is one.
-    #[doc(hidden)]
     pub fn lead(&self, other: &Self) -> Option<(f64, f64)> {
         match self.method {
             Some(method) => method.difference(self, other).map(|interval| interval.ends),
@@ -68,7 +64,6 @@ impl TrialValues {
     }
 
     /// Returns the minimum and maximum of the trials, if there are at least two.
-    #[doc(hidden)]
     pub fn range(&self) -> Option<(f64, f64)> {
         let low = self.values.values().copied().reduce(f64::min)?;
         let high = self.values.values().copied().reduce(f64::max)?;

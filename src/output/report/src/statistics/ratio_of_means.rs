@@ -27,12 +27,6 @@ impl RatioOfMeans {
         Self::at_look(pairs, 0)
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_pairs`")]
-    pub fn of(pairs: &[(f64, f64)]) -> Option<Self> {
-        Self::from_pairs(pairs)
-    }
-
     pub(super) fn at_look(pairs: &[(f64, f64)], look: u32) -> Option<Self> {
         Self::with_factor(pairs, factor(pairs.len().saturating_sub(1), look))
     }

@@ -64,7 +64,6 @@ struct LeaderStepState {
 impl DomainManager {
     /// Enables execution: from now on, the managers carry out each accepted migration step by step.
     /// `timeout` limits each step.
-    #[doc(hidden)]
     pub fn execute(&mut self, timeout: Span, now: Moment, unix_seconds: u64) {
         self.executor = Some(StepExecutor {
             timeout,
@@ -77,7 +76,6 @@ impl DomainManager {
 
     /// Returns the step to run now, if any. No further step is returned until [`Self::finish_job`]
     /// is called.
-    #[doc(hidden)]
     pub fn take_job(&mut self) -> Option<MigrationStep> {
         let progress = &mut self.executor.as_mut()?.progress;
         let LocalStepProgress::Ordered(step) = progress else {
@@ -92,7 +90,6 @@ impl DomainManager {
 
     /// Records the outcome of the running migration step. The outcome is sent to the leader when it
     /// next repeats its request.
-    #[doc(hidden)]
     pub fn finish_job(&mut self, now: Moment, is_success: bool) {
         if let Some(StepExecutor { progress, .. }) = &mut self.executor
             && let LocalStepProgress::Running(key) = *progress
@@ -106,20 +103,17 @@ impl DomainManager {
     }
 
     /// Returns the steps that were committed since the last call.
-    #[doc(hidden)]
     pub fn take_steps(&mut self) -> Vec<MigrationStep> {
         self.executor
             .as_mut()
             .map_or_default(|executor| std::mem::take(&mut executor.committed))
     }
 
-    #[doc(hidden)]
     pub fn open_migration(&self) -> Option<&MigrationStep> {
         self.ledger.open.as_ref()
     }
 
     /// Replaces the affinities and the set of immovable services with observed values.
-    #[doc(hidden)]
     pub fn observe(&mut self, links: Vec<Vec<(ServiceIndex, u32)>>, fixed: Vec<bool>) {
         let domains = &mut self.settings.domains;
         if links != domains.links {
@@ -132,13 +126,11 @@ impl DomainManager {
 
     /// Marks all services as immovable, so that this manager proposes no migration until the next
     /// [`Self::observe`].
-    #[doc(hidden)]
     pub fn propose_nothing(&mut self) {
         self.settings.domains.fixed.fill(true);
     }
 
     /// Returns the total affinity between services in different domains.
-    #[doc(hidden)]
     pub fn cut(&self) -> u64 {
         self.settings.domains.cut(&self.locations)
     }

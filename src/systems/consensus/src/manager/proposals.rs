@@ -41,13 +41,11 @@ pub(super) enum LeaderActivity {
 
 impl DomainManager {
     /// Sets the limits that this manager's proposals and votes keep.
-    #[doc(hidden)]
     pub fn set_limits(&mut self, limits: crate::DomainLimits) {
         self.limits = limits;
     }
 
     /// Lets this manager propose moves into domains whose managers are down, as up to 0.6.0.
-    #[doc(hidden)]
     pub fn allow_silent_domains(&mut self) {
         self.avoids_silent_domains = false;
     }

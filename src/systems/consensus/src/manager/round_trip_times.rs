@@ -16,10 +16,6 @@ const RECENT: usize = 5;
 /// Longest round-trip time between managers at which the group still keeps a stable leader.
 pub const MAX_ROUND_TRIP: Rtt = Rtt::from_millis(1_200);
 
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `MAX_ROUND_TRIP`")]
-pub const LONGEST_ROUND_TRIP: Rtt = MAX_ROUND_TRIP;
-
 /// Interval between election attempts of the designated first leader, before scaling to the RTT. An
 /// election takes two round trips.
 const ATTEMPT_INTERVAL: Span = Span::from_millis(600);

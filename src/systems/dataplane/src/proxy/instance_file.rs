@@ -16,10 +16,6 @@ use super::config_document::InstancesDocument;
 
 /// Maximum number of instances in a file.
 pub const MAX_INSTANCES: usize = 10_000;
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `MAX_INSTANCES`")]
-pub const MOST_INSTANCES: usize = MAX_INSTANCES;
-
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct InstanceEntry {
     pub service: String,

@@ -41,7 +41,5 @@ pub use config::{
     ServiceConfig, Timeouts, parse,
 };
 pub use http_version::UpstreamProtocol;
-#[allow(deprecated)]
-pub use instance_file::MOST_INSTANCES;
 pub use instance_file::{InstanceEntry, InstanceList, MAX_INSTANCES, parse_instances, parse_list};
 pub use run::{ListenAddresses, ProxyError, check, run};

@@ -5,7 +5,6 @@ pub mod confined_folder;
 mod file_server;
 mod hosted_programs;
 
-#[doc(hidden)]
 pub use hosted_programs::HostedState;
 
 use std::io::{self, BufRead, Write};

@@ -118,18 +118,6 @@ impl FramingParser {
         self.state != ParserState::Head
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `is_in_head`")]
-    pub fn is_amid_head(&self) -> bool {
-        self.is_in_head()
-    }
-
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `is_in_body`")]
-    pub fn is_amid_body(&self) -> bool {
-        self.is_in_body()
-    }
-
     /// Consumes bytes of a head and returns the number consumed.
     fn head(&mut self, bytes: &[u8]) -> Result<usize, &'static str> {
         if self.head.is_empty() {

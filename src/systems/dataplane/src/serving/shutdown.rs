@@ -54,12 +54,6 @@ impl ShutdownReceiver {
         self.requested.load(Ordering::Relaxed)
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `is_requested`")]
-    pub fn is_said(&self) -> bool {
-        self.is_requested()
-    }
-
     /// Waits until shutdown begins.
     pub async fn wait(mut self) {
         // A dropped sender also means shutdown.

@@ -17,7 +17,6 @@ impl From<CallTime> for ServiceTime {
 }
 
 /// Returns the response times of requests in the application's mix, from the times of its calls.
-#[doc(hidden)]
 pub fn idle_response_times(application: &Application) -> Vec<Span> {
     let mut rng = RandomStreams::new(1).stream("call time", 0);
     let mut times = Vec::new();

@@ -12,7 +12,6 @@ pub mod service;
 mod service_time;
 
 pub use arrival_process::{ArrivalProcess, RequestRate, RequestRateError};
-#[doc(hidden)]
 pub use idle_responses::idle_response_times;
 pub use rate_profile::{RateProfile, RateRamp};
 pub use service_time::{ServiceTime, ServiceTimeError};

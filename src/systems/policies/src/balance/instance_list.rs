@@ -65,12 +65,6 @@ impl<T> Roster<T> {
         Some(index)
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `index_of`")]
-    pub fn place(&self, instance: InstanceId) -> Option<usize> {
-        self.index_of(instance)
-    }
-
     /// Returns the index of an instance.
     pub fn index_of(&self, instance: InstanceId) -> Option<usize> {
         // Fast path: until an instance is removed, indices usually equal IDs.

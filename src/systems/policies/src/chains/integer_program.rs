@@ -13,10 +13,6 @@ use super::{Chain, Path};
 /// the solver needs 4 GB of memory at this limit.
 pub const MAX_EDGES: usize = 10_000_000;
 
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `MAX_EDGES`")]
-pub const MOST_WAYS: usize = MAX_EDGES;
-
 /// Returns `true` if the program for `services` services with `replicas` replicas each fits into
 /// memory.
 pub const fn fits(services: usize, replicas: usize) -> bool {

@@ -76,8 +76,6 @@ pub use incremental_evaluator::Evaluator;
 pub use keep_current::start;
 pub use kubernetes_scorer::Kubernetes;
 pub use node_loads::Loads;
-#[allow(deprecated)]
-pub use policy_registry::Told;
 pub use policy_registry::{
     FALLBACK_NOTE, IGNORE_PROGRESS, NO_DEADLINE, NO_HURRY, OnProgress, POLICIES, Placed, Placer,
     Policy, Setting, TimeUp, add, build, find, policies,

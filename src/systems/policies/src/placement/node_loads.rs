@@ -25,12 +25,6 @@ impl<'a> Loads<'a> {
         }
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `from_placement`")]
-    pub fn of(problem: &'a Problem, placement: &Placement) -> Self {
-        Self::from_placement(problem, placement)
-    }
-
     /// Computes the loads of a complete placement.
     pub fn from_placement(problem: &'a Problem, placement: &Placement) -> Self {
         let mut loads = Self::new(problem);

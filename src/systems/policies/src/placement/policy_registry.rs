@@ -45,10 +45,6 @@ pub const NO_HURRY: TimeUp<'static> = NO_DEADLINE;
 /// the listener must keep the best. It may be called from several threads.
 pub type OnProgress<'a> = &'a (dyn Fn(Rank) + Sync);
 
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `OnProgress`")]
-pub type Told<'a> = OnProgress<'a>;
-
 pub const IGNORE_PROGRESS: OnProgress<'static> = &|_| ();
 
 /// Result of a policy.

@@ -26,10 +26,8 @@ use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeName;
 
 pub use host_access::{ContainerName, Engine, HostAccess};
-#[doc(hidden)]
 pub use name_list::NameListError;
 pub use ssh_target::SshTarget;
-#[doc(hidden)]
 pub use validation::is_interface_name;
 pub use validation::parse;
 
@@ -87,7 +85,6 @@ impl Host {
     }
 
     /// Like [`for_ssh`](Self::for_ssh), for this machine, which its peers know as `target`.
-    #[doc(hidden)]
     pub fn for_this_machine(name: NodeName, target: SshTarget, region: Option<String>) -> Self {
         Self {
             agent: Some(crate::ssh::OWN_PROGRAM.to_owned()),

@@ -101,14 +101,12 @@ fn sort_numbered(hosts: &mut [Host]) {
 impl Inventory {
     /// Parses ssh targets such as `web1,paris=admin@db1:2222`. A label is the host's region. If no
     /// label is repeated, it is also the node's name. Other nodes are named after their hosts.
-    #[doc(hidden)]
     pub fn from_ssh_names(list: &str) -> Result<Self, NameListError> {
         let entries = list.split(',').map(ListEntry::parse);
         Self::from_entries(&entries.collect::<Result<Vec<_>, _>>()?)
     }
 
     /// Parses a file with one entry of [`Self::from_ssh_names`] per line.
-    #[doc(hidden)]
     pub fn from_name_lines(text: &str) -> Result<Self, NameListError> {
         let entries = content_lines(text).map(|(number, line)| {
             ListEntry::parse(line).map_err(|error| invalid(format!("line {number}: {error}")))
@@ -117,7 +115,6 @@ impl Inventory {
     }
 
     /// Returns `true` for ssh hosts whose interfaces and addresses are all left to be discovered.
-    #[doc(hidden)]
     pub fn is_name_list(&self) -> bool {
         self.testbed == HOSTS_TESTBED
             && self.hosts.iter().all(|host| {
@@ -162,7 +159,6 @@ impl Inventory {
     }
 
     /// Parses container names such as `web,podman/db`.
-    #[doc(hidden)]
     pub fn from_container_names(list: &str) -> Result<Self, NameListError> {
         let hosts = list.split(',').map(|text| {
             let container = ContainerName::read(text.trim()).map_err(invalid)?;

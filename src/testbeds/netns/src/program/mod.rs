@@ -41,7 +41,6 @@ pub use launcher_protocol::LauncherNotice;
 pub use launcher_protocol::{LauncherMessage, LauncherRequest, ProgramExit, TrialPaths};
 pub use mount_point::MountPoint;
 pub use remote_launcher::serve;
-#[doc(hidden)]
 pub use state_report::StateReport;
 pub use supervisor::main as hold_main;
 pub use tools::{Executable, digests, find};
@@ -57,12 +56,10 @@ pub const RESUME: Signal = Signal::SIGUSR2;
 
 /// The signal that makes a holder send `SIGTERM` to all processes of its program, and wait for
 /// them.
-#[doc(hidden)]
 pub const SHUT_DOWN: Signal = Signal::SIGALRM;
 
 /// The variable of a program's environment from which its holder takes the domain name. In virtual
 /// time, that selects a wall clock.
-#[doc(hidden)]
 pub const DOMAIN_VARIABLE: &str = "LONGHAUL_DOMAIN_NAME";
 
 /// Exit code if the program does not exist, as in shells.
@@ -104,10 +101,6 @@ pub struct ProgramConfig {
     /// The host name that the program sees; empty for the machine's.
     pub host_name: String,
 }
-
-#[doc(hidden)]
-#[deprecated(since = "0.3.0", note = "renamed to `ProgramConfig`")]
-pub type Order = ProgramConfig;
 
 /// A bind mount of a file or folder.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -201,7 +201,6 @@ impl ConnectedTestbed {
 
     /// Follows the nodes that have come, gone or returned, for a command that only measures them at
     /// this `interval`.
-    #[doc(hidden)]
     pub fn prepare_round(&mut self, interval: Duration) {
         if let Some(tracker) = self.adapter.tracker()
             && let Err(error) = tracker.refresh_nodes(&mut self.testbed, interval)

@@ -58,7 +58,6 @@ pub fn caveats(measurement: &MeasurementData, faults: EmulationFaults) -> Vec<St
 }
 
 /// Returns the [`caveats`] with their roles. Lateness that a verdict has survived is only context.
-#[doc(hidden)]
 pub fn caveat_messages(measurement: &MeasurementData, faults: EmulationFaults) -> Vec<Message> {
     let reports = &measurement.reports;
     let refusal = reports

@@ -194,7 +194,6 @@ impl ExpectedResults {
 
     /// Declares that the nodes are a lab that was started for `intended`. Its TCP settings were
     /// read back then, and its large packets have the size of the file's MTU.
-    #[doc(hidden)]
     pub fn confirm_lab(&mut self, intended: &IntendedNetwork, check: &ImpairmentCheck) {
         self.coverage.cover_all(NetworkProperty::Tcp);
         if intended
@@ -214,7 +213,6 @@ impl ExpectedResults {
     }
 
     /// Returns the properties that the network asks for and these results do not cover.
-    #[doc(hidden)]
     pub fn unjudged(
         &self,
         comparison: &DelayComparison,
@@ -247,7 +245,6 @@ impl ExpectedResults {
     }
 
     /// Returns the [`Self::notes`] with their roles, except those that only say that paths are cut.
-    #[doc(hidden)]
     pub fn messages(&self, comparison: &DelayComparison, check: &ImpairmentCheck) -> Vec<Message> {
         let unjudged = UnverifiedProperty::line(&self.coverage_after(check).unverified());
         unjudged
@@ -257,7 +254,6 @@ impl ExpectedResults {
     }
 
     /// Returns `true` if `check` covers all that the network asks for besides delays.
-    #[doc(hidden)]
     pub fn is_covered_by(&self, check: &ImpairmentCheck) -> bool {
         self.coverage_after(check).unverified().is_empty()
     }

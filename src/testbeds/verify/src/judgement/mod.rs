@@ -2,8 +2,6 @@
 //! caveats.
 
 mod caveats;
-#[doc(hidden)]
-pub mod compat;
 mod confidence_notes;
 mod expected_results;
 mod link_summary;
@@ -13,9 +11,7 @@ mod verification_coverage;
 pub use caveats::{EmulationFaults, caveat_messages, caveats, drops_note};
 
 pub use expected_results::{ExpectedResults, lost_as_intended_note};
-#[doc(hidden)]
 pub use link_summary::shared_link_lines;
 pub use link_summary::{link_lines, queue_note, queue_note_of};
 pub use testbed_status::TestbedStatus;
-#[doc(hidden)]
 pub use verification_coverage::{NetworkProperty, UnverifiedProperty, VerificationCoverage};

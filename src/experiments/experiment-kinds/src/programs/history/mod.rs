@@ -18,7 +18,6 @@ use serde_json::Value;
 
 pub use self::parse::{HistoryError, parse};
 pub(super) use self::verdict::FaultPeriod;
-#[doc(hidden)]
 pub use self::verdict::InvalidHistory;
 pub use self::verdict::{History, HistoryVerdict};
 use longhaul_core::sanitize::{OneLine, short};

@@ -9,7 +9,6 @@
 //! ```
 
 mod folder_archive;
-#[doc(hidden)]
 pub mod fuzz_hooks;
 mod job;
 mod job_manifest;

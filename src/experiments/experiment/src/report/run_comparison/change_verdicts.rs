@@ -121,7 +121,6 @@ fn judge(
 impl super::outcome::RunComparison {
     /// Fails unless some row is known to pass or to fail the tolerance, and likewise some row of
     /// each of the `named` metrics.
-    #[doc(hidden)]
     pub fn require_verdicts(&self, named: &[String]) -> Result<(), NoVerdict> {
         for name in named {
             let rows = self.rows.iter().filter(|row| row.metric == *name);
@@ -131,7 +130,6 @@ impl super::outcome::RunComparison {
     }
 
     /// Counts the rows that more repetitions could decide.
-    #[doc(hidden)]
     pub fn undecided(&self) -> usize {
         self.rows
             .iter()
@@ -140,7 +138,6 @@ impl super::outcome::RunComparison {
     }
 
     /// Counts the rows that no number of repetitions could decide.
-    #[doc(hidden)]
     pub fn incomparable(&self) -> usize {
         self.rows.iter().filter(|row| !row.has_verdict()).count() - self.undecided()
     }
@@ -148,7 +145,6 @@ impl super::outcome::RunComparison {
 
 impl MetricComparison {
     /// Returns `true` if the row has no verdict, although its mean is beyond the tolerance.
-    #[doc(hidden)]
     pub fn is_suspect(&self) -> bool {
         let (Some(before), Some(after), Some(tolerance)) =
             (self.before, self.after, self.tolerance)

@@ -33,7 +33,6 @@ pub enum ComparisonError {
 }
 
 /// The reason why a comparison without a regression does not pass.
-#[doc(hidden)]
 #[derive(Debug, thiserror::Error)]
 pub enum NoVerdict {
     #[error(

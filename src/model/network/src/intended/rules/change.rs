@@ -148,7 +148,6 @@ impl RuleChange {
 
 impl Rules {
     /// Returns the first name in `change` that refers to nothing.
-    #[doc(hidden)]
     pub fn unknown_name(
         &self,
         change: &RuleChange,

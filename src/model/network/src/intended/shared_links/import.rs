@@ -42,7 +42,6 @@ struct PerLinkImpairments {
 
 impl IntendedNetwork {
     /// Remembers the links from which the paths were computed.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_imported_links(mut self, graph: Option<&LinkGraph>) -> Self {
         let Some(graph) = graph else { return self };

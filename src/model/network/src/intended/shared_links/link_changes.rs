@@ -140,7 +140,6 @@ pub(crate) fn converge(topology: &mut Topology, name: &str) {
 
 impl PathRule {
     /// Aims the rule at the link `name`, or only at its direction that starts at `from`.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_link(self, name: &str, from: Option<&str>, state: Option<LinkState>) -> Self {
         Self(Rule {
@@ -153,20 +152,17 @@ impl PathRule {
 
     /// Creates a rule that fails or repairs a comma-separated list of nodes, regions and routers,
     /// each with all its links.
-    #[doc(hidden)]
     pub fn for_ends(names: &str, state: LinkState) -> Self {
         let ends = names.split(',').map(|name| format!("{END}{}", name.trim()));
         Self::everywhere().for_link(&ends.collect::<Vec<_>>().join(","), None, Some(state))
     }
 
     /// Returns the name of the link, if the rule is for one.
-    #[doc(hidden)]
     pub fn link(&self) -> Option<&str> {
         self.0.name.as_ref().map(|name| name.value.as_str())
     }
 
     /// Returns `true` if the rule may fail or repair a link.
-    #[doc(hidden)]
     pub fn changes_state(&self) -> bool {
         self.0.state.is_some() || self.link().is_some() && self.puts_back()
     }

@@ -40,14 +40,12 @@ pub(crate) struct LinkProvenance {
 
 impl IntendedNetwork {
     /// Returns the links that the routes of the paths cross.
-    #[doc(hidden)]
     pub fn topology(&self) -> Option<&Arc<Topology>> {
         self.topology.as_ref()
     }
 
     /// Prepares the network for a lab, which routes the paths of an imported topology over its
     /// links as it does those of `links:`.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_lab(mut self) -> Self {
         if let Some(imported) = self
@@ -61,7 +59,6 @@ impl IntendedNetwork {
     }
 
     /// Gives each path the rate of its slowest link for itself.
-    #[doc(hidden)]
     #[must_use]
     pub fn unshared(mut self) -> Self {
         if let Some(imported) = &mut self.imported {
@@ -85,26 +82,22 @@ impl IntendedNetwork {
     }
 
     /// Returns `true` if the file has links, or imports them.
-    #[doc(hidden)]
     pub fn has_links(&self) -> bool {
         self.own_or_imported_links().is_some()
     }
 
     /// Returns `true` if paths share the rates of their links.
-    #[doc(hidden)]
     pub fn shares_links(&self) -> bool {
         self.topology.as_deref().is_some_and(Topology::is_shared)
     }
 
     /// Replaces the links. The caller ensures that the paths agree with them.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_topology(self, topology: Option<Arc<Topology>>) -> Self {
         Self { topology, ..self }
     }
 
     /// Returns a note if links have rates that their paths do not share.
-    #[doc(hidden)]
     pub fn unshared_note(&self) -> Option<Message> {
         self.unshared_remark().map(Message::note)
     }
@@ -144,7 +137,6 @@ impl IntendedNetwork {
 
     /// Keeps the links that routes avoid as they are in `previous`, until they converge. Returns
     /// the paths that differ from those of `previous`.
-    #[doc(hidden)]
     pub fn keep_routes_of(
         &mut self,
         previous: &Self,
@@ -165,7 +157,6 @@ impl IntendedNetwork {
     }
 
     /// Makes the routes take notice of the state of the link `name`. Returns the paths that change.
-    #[doc(hidden)]
     pub fn converge(&mut self, name: &str) -> Result<Vec<NodePair>, ImpairmentFileErrorKind> {
         let Some(mut topology) = self.topology.as_deref().cloned() else {
             return Ok(Vec::new());

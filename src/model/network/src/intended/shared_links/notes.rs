@@ -80,7 +80,6 @@ pub(super) fn limit_note(rate: &str, link: &Hop, names: &[NodeName], paths: &[No
 
 impl IntendedNetwork {
     /// Returns notes if links keep `paths` from having the delay or rate that `rule` has just set.
-    #[doc(hidden)]
     pub fn notes_on_rule(&self, rule: &PathRule, paths: &[NodePair]) -> Vec<String> {
         let delay = rule.0.delay.as_ref().map(|at| at.value.0);
         let is_absolute = matches!(delay, Some(DelayChange::To(_))) || rule.0.rate.is_some();

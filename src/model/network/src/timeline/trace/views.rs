@@ -40,7 +40,6 @@ pub struct DelaySeries {
 
 impl Trace {
     /// Returns the delays of each path that has any.
-    #[doc(hidden)]
     pub fn delay_series(&self) -> Vec<DelaySeries> {
         let mut paths: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for line in &self.paths {
@@ -76,7 +75,6 @@ impl Trace {
     }
 
     /// Returns the first delay of each path, and the rules that change the paths from there on.
-    #[doc(hidden)]
     pub fn as_rules(&self) -> Result<(DelayMatrix, Vec<(Span, PathRule)>), TraceViewError> {
         self.require_only_paths()?;
         let mut first = BTreeMap::new();
@@ -136,7 +134,6 @@ impl Trace {
 
     /// Keeps the paths between `ends`, or between the only two nodes, and gives them new `names`.
     /// A direction without lines gets those of the other.
-    #[doc(hidden)]
     pub fn between(
         mut self,
         ends: Option<[NodeName; 2]>,

@@ -70,12 +70,6 @@ impl RequestTrace {
         }
     }
 
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "renamed to `with_kinds`")]
-    pub fn of_kinds(requests: Vec<ScheduledRequest>, kinds: &[Arc<str>]) -> Self {
-        Self::with_kinds(requests, kinds)
-    }
-
     /// Parses a table with the columns `at_ms,client,work_ms` and one request per row.
     ///
     /// Rows and columns may be in any order, and `work_ms` may be empty. If an application's

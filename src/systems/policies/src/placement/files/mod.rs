@@ -69,7 +69,6 @@ impl Files<'_> {
     }
 
     /// Like [`Self::draft`], but also returns notes about unused columns and likely slips.
-    #[doc(hidden)]
     pub fn draft_with_notes(
         &self,
         matrix: &DelayMatrix,

@@ -6,7 +6,6 @@
 
 pub mod filter;
 pub mod knee;
-#[doc(hidden)]
 pub mod rescheduling_decision;
 pub mod rescheduling_trigger;
 pub mod stress;

@@ -61,7 +61,6 @@ impl Trigger {
 
     /// Makes each failed request count as a response that took `timeout`. The trigger then also
     /// fires if all requests fail.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_timeout(self, timeout: Span) -> Self {
         Self {
