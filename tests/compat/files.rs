@@ -10,8 +10,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use longhaul::inventory;
-use longhaul::storage::folder::{Maker, made_by};
+use longhaul_agent_client::inventory;
+use longhaul_core::storage::output_directory::{OutputCommand, made_by};
 use longhaul_harness::fixtures;
 
 fn stored() -> PathBuf {
@@ -96,9 +96,9 @@ fn first_release_files_are_read() {
 #[test]
 fn run_from_first_release_can_be_resumed() {
     let folders = [
-        ("verify", Maker::Verify),
-        ("replay", Maker::Replay),
-        ("run", Maker::Run),
+        ("verify", OutputCommand::Verify),
+        ("replay", OutputCommand::Replay),
+        ("run", OutputCommand::Run),
     ];
     for (name, maker) in folders {
         assert_eq!(made_by(&stored().join(name)), Some(maker), "{name}");
@@ -133,7 +133,10 @@ fn run_from_first_release_can_be_resumed() {
 fn generates_reports_for_second_release_runs() {
     let folder = tempfile::tempdir().unwrap();
     copy(&fixtures::folder("0.1.0+e2ccf95"), folder.path());
-    for (name, maker) in [("verify", Maker::Verify), ("replay", Maker::Replay)] {
+    for (name, maker) in [
+        ("verify", OutputCommand::Verify),
+        ("replay", OutputCommand::Replay),
+    ] {
         assert_eq!(made_by(&folder.path().join(name)), Some(maker), "{name}");
     }
     for (run, expected) in [

@@ -5,6 +5,7 @@
 mod files;
 mod managers;
 mod options;
+mod recorded;
 mod release_folder;
 mod v0_2;
 mod v0_3;

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use longhaul::inventory;
-use longhaul::storage::folder::{Maker, made_by};
+use longhaul_agent_client::inventory;
+use longhaul_core::storage::output_directory::{OutputCommand, made_by};
 use longhaul_harness::{fixtures, programs, skip_without_namespaces};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -189,8 +189,8 @@ fn policy_queries_keep_released_fields() {
 #[test]
 fn measurements_keep_released_fields() {
     skip_without_namespaces!();
-    assert_eq!(made_by(&stored("verify")), Some(Maker::Verify));
-    assert_eq!(made_by(&stored("replay")), Some(Maker::Replay));
+    assert_eq!(made_by(&stored("verify")), Some(OutputCommand::Verify));
+    assert_eq!(made_by(&stored("replay")), Some(OutputCommand::Replay));
     let folder = copies(&["files"]);
     let files = folder.path().join("files");
     // Ignore the verdict, which depends on the machine's load.

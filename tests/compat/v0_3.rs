@@ -10,7 +10,7 @@ use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 
-use longhaul::storage::folder::{Maker, made_by};
+use longhaul_core::storage::output_directory::{OutputCommand, made_by};
 use longhaul_harness::{fixtures, programs, skip_without_namespaces};
 use longhaul_rescheduler::moves::{Phase, PodMove};
 use serde_json::{Value, json};
@@ -103,7 +103,10 @@ fn kubernetes_job_is_looked_up_in_its_cluster() {
 
 #[test]
 fn verification_in_virtual_time_is_read() {
-    assert_eq!(made_by(&stored("verify-virtual")), Some(Maker::Verify));
+    assert_eq!(
+        made_by(&stored("verify-virtual")),
+        Some(OutputCommand::Verify)
+    );
     let printed = Folder::with(RELEASE, &["verify-virtual"])
         .run(0, "matrix check verify-virtual/measured.csv");
     assert!(
@@ -211,7 +214,7 @@ fn traffic_reads_released_queries_and_names() {
 fn definitions(yaml: &str) -> Vec<Value> {
     yaml.split("\n---\n")
         .filter(|object| object.contains("kind: CustomResourceDefinition"))
-        .map(|object| longhaul::yaml::parse(object.as_bytes()).unwrap())
+        .map(|object| longhaul_core::yaml::parse(object.as_bytes()).unwrap())
         .collect()
 }
 
@@ -274,7 +277,7 @@ fn custom_resource_definitions_accept_released_objects() {
 #[test]
 fn move_in_progress_keeps_its_status() {
     let objects: Value =
-        longhaul::yaml::parse(text(stored("kubernetes/objects.yaml")).as_bytes()).unwrap();
+        longhaul_core::yaml::parse(text(stored("kubernetes/objects.yaml")).as_bytes()).unwrap();
     let object = &objects["items"][0];
     let pod_move: PodMove = serde_json::from_value(object.clone()).unwrap();
     assert_eq!(pod_move.status.phase, Phase::Starting);

@@ -5,7 +5,7 @@
 
 use std::os::unix::fs::symlink;
 
-use longhaul::storage::folder::{Maker, made_by};
+use longhaul_core::storage::output_directory::{OutputCommand, made_by};
 use longhaul_harness::{fixtures, programs, skip_without_namespaces};
 use serde_json::Value;
 
@@ -53,7 +53,7 @@ fn verification_of_links_keeps_released_fields() {
     skip_without_namespaces!();
     let folder = Folder::with(RELEASE, &["files"]);
     let released = folder.stored("verify-links");
-    assert_eq!(made_by(&released), Some(Maker::Verify));
+    assert_eq!(made_by(&released), Some(OutputCommand::Verify));
     // The verdict on the link's rate depends on the machine's load.
     let output = folder.output("verify files/sites.yaml --tolerance 1s --output new");
     assert!(folder.join("new/result.json").exists(), "{output:?}");

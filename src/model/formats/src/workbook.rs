@@ -81,6 +81,8 @@ pub(crate) enum WorkbookProblem {
     Unsplit,
 }
 
+impl crate::error::FormatProblem for WorkbookProblem {}
+
 /// Specifies which sheet of a workbook to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SheetChoice<'a> {

@@ -61,7 +61,7 @@ pub fn dump(bytes: &[u8]) -> Result<(), String> {
         return Ok(());
     };
     for object in messages {
-        let again = TcObject::parse(&bytes_of(&object));
+        let again = TcObject::parse(&bytes_of(&object)?);
         // Chains and non-ASCII kinds are not encoded.
         if object.chain == 0 && object.kind.is_ascii() {
             same(&Some(object), &again)?;
@@ -70,12 +70,14 @@ pub fn dump(bytes: &[u8]) -> Result<(), String> {
     Ok(())
 }
 
-fn bytes_of(object: &TcObject) -> Vec<u8> {
+fn bytes_of(object: &TcObject) -> Result<Vec<u8>, String> {
     use netlink_packet_core::Emitable;
-    let message = object.to_message();
-    let mut bytes = vec![0; message.buffer_len()];
-    message.emit(&mut bytes);
-    bytes
+    let mut bytes = Vec::new();
+    object
+        .to_message()
+        .emit(&mut bytes)
+        .map_err(|error| error.to_string())?;
+    Ok(bytes)
 }
 
 fn same<T: PartialEq + std::fmt::Debug>(read: &T, again: &T) -> Result<(), String> {

@@ -26,7 +26,6 @@ mod trial_driver;
 
 pub(crate) use experiment_kind::KIND;
 pub(crate) use load_test::LoadTest;
-pub(crate) use metrics::METRICS;
 pub(crate) use service_layout::ServiceLayout;
 
 pub use crate::node_capacities::NodeCapacities;

@@ -8,7 +8,7 @@ use longhaul_experiment::plan::DrawDefault;
 use longhaul_experiment::trial_outcome::TrialOutcome;
 use longhaul_experiment::trials::Plan;
 
-use crate::compat::KINDS;
+use crate::KINDS;
 
 /// The policies that are meant to do nothing.
 const IDLE: [&str; 1] = ["stay"];

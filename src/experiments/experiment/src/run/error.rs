@@ -81,7 +81,7 @@ impl UnusableFolderReason {
 }
 
 /// Describes a run's overrides for an error message.
-pub(crate) fn describe_settings(settings: &[(String, String)]) -> String {
+fn describe_settings(settings: &[(String, String)]) -> String {
     if settings.is_empty() {
         return "without --set options".to_owned();
     }

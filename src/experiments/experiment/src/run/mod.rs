@@ -26,7 +26,6 @@ mod trial_record;
 
 pub use description::{MetricDescription, RunDescription};
 pub use directory::RunDirectory;
-pub(crate) use error::describe_settings;
 pub use error::{DirectoryError, UnusableFolderReason};
 pub use file_operations::write_atomic;
 pub(crate) use file_operations::{file_error, read_json, remove};

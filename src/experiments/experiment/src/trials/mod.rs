@@ -20,5 +20,4 @@ mod testbed_checks;
 mod undecidable_claims;
 
 pub(crate) use campaign_metadata::CampaignMetadata;
-pub(crate) use expansion::trials;
 pub use resolved_plan::Plan;

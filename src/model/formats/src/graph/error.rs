@@ -86,3 +86,5 @@ pub(crate) enum GraphProblem {
     #[error("attribute `{0}` appears twice with different values; remove one of them")]
     Repeated(&'static str),
 }
+
+impl crate::error::FormatProblem for GraphProblem {}

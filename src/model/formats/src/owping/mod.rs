@@ -45,8 +45,6 @@ pub(crate) enum OwpingProblem {
         "most or all packets from `{from}` to `{to}` were lost, so their delay is unknown; measure again"
     )]
     Lost { from: NodeName, to: NodeName },
-    #[error("the path from `{from}` to `{to}` was already measured; keep only one of the two logs")]
-    Twice { from: NodeName, to: NodeName },
     #[error(
         "no log covers the path from `{from}` to `{to}`; run owping between them without `-t` and \
          `-f`, or, if two names refer to the same host, add a line `NAME,HOST` for each to the \
@@ -61,6 +59,8 @@ pub(crate) enum OwpingProblem {
     #[error("this is a twping summary, which holds round-trip times; measure with owping or ping")]
     TwoWay,
 }
+
+impl crate::error::FormatProblem for OwpingProblem {}
 
 /// Builds a matrix from summaries. Each direction uses its own median, or the median of medians for
 /// several runs.

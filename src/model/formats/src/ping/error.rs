@@ -142,6 +142,8 @@ pub(crate) enum PingProblem {
     },
 }
 
+impl crate::error::FormatProblem for PingProblem {}
+
 /// Returns the error for a line that no parser recognizes.
 pub(super) fn unknown(line: &str) -> Problem {
     PingProblem::Line(delay_cell::excerpt(line)).into()

@@ -94,3 +94,5 @@ pub(crate) enum TopologyProblem {
     #[error("the schedule names `{0}`, but no service or bridge has that name; fix the name")]
     UnknownSubject(String),
 }
+
+impl crate::error::FormatProblem for TopologyProblem {}

@@ -113,7 +113,7 @@ fn qdisc(parent: Handle, handle: Handle, kind: &str, options: Option<Vec<u8>>) -
         options,
         ..TcObject::at(LOOPBACK, parent)
     };
-    request(RouteNetlinkMessage::NewQueueDiscipline, &object)
+    request(RouteNetlinkMessage::NewQdisc, &object)
 }
 
 fn class(minor: u16) -> Request {
@@ -123,7 +123,7 @@ fn class(minor: u16) -> Request {
         options: Some(htb::class_options(&HtbClassParams::UNLIMITED)),
         ..TcObject::at(LOOPBACK, htb::ROOT)
     };
-    request(RouteNetlinkMessage::NewTrafficClass, &object)
+    request(RouteNetlinkMessage::NewClass, &object)
 }
 
 fn leaf(minor: u16, duplicate: NetemProbability) -> Request {
@@ -154,5 +154,5 @@ fn redirect(node: u32, priority: Option<Handle>) -> Request {
         options: Some(U32Options::Rule(rule).emit()),
         ..TcObject::at(LOOPBACK, Handle::EGRESS)
     };
-    request(RouteNetlinkMessage::NewTrafficFilter, &object)
+    request(RouteNetlinkMessage::NewFilter, &object)
 }

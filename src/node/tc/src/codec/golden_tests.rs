@@ -50,8 +50,8 @@ fn filter_message_matches_iproute2() {
         chain: 0,
     };
     let message = object.to_message();
-    let mut emitted = vec![0; message.buffer_len()];
-    message.emit(&mut emitted);
+    let mut emitted = Vec::new();
+    message.emit(&mut emitted).unwrap();
     let mut captured = bytes(
         "0000000003000000 00000012 f3ffffff 0800484c 08000100 75333200 0c000200 0800040000010000",
     );
@@ -203,8 +203,8 @@ fn independent_decoder_parses_netem_options() {
         ..TcObject::default()
     };
     let message = object.to_message();
-    let mut emitted = vec![0; message.buffer_len()];
-    message.emit(&mut emitted);
+    let mut emitted = Vec::new();
+    message.emit(&mut emitted).unwrap();
     let (_, attributes) = OpNewqdiscDo::decode_request(&emitted);
     let OptionsMsg::Netem(head, tail) = attributes.get_options().unwrap() else {
         panic!("not netem")

@@ -79,13 +79,12 @@ impl TcObject {
     }
 
     pub(crate) fn to_message(&self) -> TcMessage {
-        let header = TcHeader {
-            index: self.interface.cast_signed(),
-            handle: TcHandle::from(self.handle.0),
-            parent: TcHandle::from(self.parent.0),
-            info: self.info,
-            ..TcHeader::default()
-        };
+        let mut header = TcHeader::default();
+        header.index = self.interface.cast_signed();
+        header.handle = TcHandle::from(self.handle.0);
+        header.parent = TcHandle::from(self.parent.0);
+        header.info = self.info;
+
         let mut attributes = Vec::new();
         if !self.kind.is_empty() {
             attributes.push(TcAttribute::Kind(self.kind.clone()));
@@ -120,8 +119,6 @@ impl TcObject {
 }
 
 impl NetlinkDeserializable for TcObject {
-    type Error = DecodeError;
-
     fn deserialize(_: &NetlinkHeader, payload: &[u8]) -> Result<Self, DecodeError> {
         Self::parse(payload).ok_or_else(|| DecodeError::from("the kernel sent a truncated message"))
     }

@@ -188,11 +188,11 @@ fn make_device(
     connection.execute(&[
         link::set_attributes(&near, vec![LinkAttribute::Address(address)]),
         Request::create(
-            RouteNetlinkMessage::NewQueueDiscipline(hook_object(near.index).to_message()),
+            RouteNetlinkMessage::NewQdisc(hook_object(near.index).to_message()),
             format!("add clsact on {}", near.name),
         ),
         Request::create(
-            RouteNetlinkMessage::NewTrafficFilter(filter.to_message()),
+            RouteNetlinkMessage::NewFilter(filter.to_message()),
             format!("redirect packets from {} back to {interface}", near.name),
         ),
     ])?;

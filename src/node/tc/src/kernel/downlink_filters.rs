@@ -82,9 +82,9 @@ pub(super) fn execute(
     let message = filter(operation, sender, is_new, downlink, index, interface)?.to_message();
     let what = format!("{operation} on {interface}");
     let request = if is_new {
-        Request::create(RouteNetlinkMessage::NewTrafficFilter(message), what)
+        Request::create(RouteNetlinkMessage::NewFilter(message), what)
     } else {
-        Request::delete(RouteNetlinkMessage::DelTrafficFilter(message), what)
+        Request::delete(RouteNetlinkMessage::DelFilter(message), what)
     };
     Ok(connection.execute_one(request)?)
 }
@@ -275,7 +275,7 @@ pub(super) fn remove_filters(connection: &mut Connection, interface: &str) -> Re
             };
             let filters = filters_at(connection, outer.index, Handle::INGRESS)?;
             if filters.iter().any(|object| object.info == list.info) {
-                let message = RouteNetlinkMessage::DelTrafficFilter(list.to_message());
+                let message = RouteNetlinkMessage::DelFilter(list.to_message());
                 let what = format!("delete the {family} ingress filters on {interface}");
                 unless_absent(connection.execute_one(Request::delete(message, what)))?;
             }

@@ -25,7 +25,7 @@ pub fn discard_fragments(interface: &str) -> Result<(), TcError> {
     };
 
     let mut requests = vec![Request::create(
-        RouteNetlinkMessage::NewQueueDiscipline(hook_object(index).to_message()),
+        RouteNetlinkMessage::NewQdisc(hook_object(index).to_message()),
         format!("add clsact on {interface}"),
     )];
     for (priority, key, action) in [(1, WHOLE, RuleAction::Pass), (2, KeyMatch::ANY, discard)] {
@@ -41,7 +41,7 @@ pub fn discard_fragments(interface: &str) -> Result<(), TcError> {
             ..TcObject::at(index, Handle::EGRESS)
         };
         requests.push(Request::create(
-            RouteNetlinkMessage::NewTrafficFilter(filter.to_message()),
+            RouteNetlinkMessage::NewFilter(filter.to_message()),
             format!("discard the fragments on {interface}"),
         ));
     }

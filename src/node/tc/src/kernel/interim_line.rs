@@ -73,12 +73,11 @@ impl InterimLine {
         line.set_paths(&paths)?;
         let device = device::existing(&mut connection, NAMES[0])?.index;
         if !has_hook {
-            let message =
-                RouteNetlinkMessage::NewQueueDiscipline(hook_object(outer.index).to_message());
+            let message = RouteNetlinkMessage::NewQdisc(hook_object(outer.index).to_message());
             connection.execute_one(Request::create(message, "add a clsact qdisc".to_owned()))?;
         }
         let filters = IpFamily::ALL.map(|family| {
-            let message = RouteNetlinkMessage::NewTrafficFilter(
+            let message = RouteNetlinkMessage::NewFilter(
                 filter(outer.index, family, Some(device)).to_message(),
             );
             Request::create(
@@ -177,7 +176,7 @@ fn leave_hook(connection: &mut Connection, outer: &Link) -> Result<(), TcError> 
 fn delete_filters(connection: &mut Connection, outer: &Link) -> Result<(), TcError> {
     for family in IpFamily::ALL {
         let list = filter(outer.index, family, None).to_message();
-        let message = RouteNetlinkMessage::DelTrafficFilter(list);
+        let message = RouteNetlinkMessage::DelFilter(list);
         let what = format!("stop redirecting {family} packets on {}", outer.name);
         unless_absent(connection.execute_one(Request::delete(message, what)))?;
     }

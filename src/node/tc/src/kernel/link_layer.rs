@@ -136,14 +136,15 @@ fn needs_route(tunnel: &InfoData) -> bool {
         }
         InfoData::IpTunnel(infos) => {
             let remote = infos.iter().find_map(|info| match info {
-                InfoIpTunnel::Remote(remote) => Some(*remote),
+                InfoIpTunnel::Remote(remote) => Some(IpAddr::V4(*remote)),
+                InfoIpTunnel::Remote6(remote) => Some(IpAddr::V6(*remote)),
                 _ => None,
             });
             infos.contains(&InfoIpTunnel::CollectMetadata) || !is_fixed(remote)
         }
         InfoData::Xfrm(infos) => infos
             .iter()
-            .any(|info| info.kind() == XFRM_COLLECT_METADATA),
+            .any(|info| info.kind_bare() == XFRM_COLLECT_METADATA),
         // bareudp devices are always `external`.
         InfoData::BareUdp(_) => true,
         _ => false,
@@ -177,8 +178,10 @@ mod tests {
         let anywhere = InfoXfrm::Other(DefaultNla::new(XFRM_COLLECT_METADATA, vec![]));
         let gre = |infos: &[InfoGre]| Some(InfoData::GreTun(infos.to_vec()));
         let remote = InfoGre::Remote(Ipv4Addr::new(192, 0, 2, 7));
-        let tunnel = |to: IpAddr| Some(InfoData::IpTunnel(vec![InfoIpTunnel::Remote(to)]));
-        let [four, no_six] = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::UNSPECIFIED.into()];
+        let tunnel = |remote| Some(InfoData::IpTunnel(vec![remote]));
+        let four = InfoIpTunnel::Remote(Ipv4Addr::LOCALHOST);
+        let six = InfoIpTunnel::Remote6(Ipv6Addr::LOCALHOST);
+        let no_six = InfoIpTunnel::Remote6(Ipv6Addr::UNSPECIFIED);
         for (layer, data, expected) in [
             (Ether, None, Ok(Medium::Ethernet)),
             (Ether, vxlan(false), Ok(Medium::Ethernet)),
@@ -205,6 +208,7 @@ mod tests {
             ),
             (Ipgre, gre(&[]), Err("remote endpoint")),
             (Tunnel, tunnel(four), Ok(Medium::Bare)),
+            (Tunnel6, tunnel(six), Ok(Medium::Bare)),
             (Tunnel6, tunnel(no_six), Err("remote endpoint")),
             (Infiniband, None, Err("headers are of type Infiniband")),
         ] {

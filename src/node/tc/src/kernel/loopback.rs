@@ -57,11 +57,11 @@ pub fn divert_loopback() -> Result<&'static str, TcError> {
     connection.execute(&[
         link::set_attributes(&loopback, vec![LinkAttribute::Mtu(MTU)]),
         Request::create(
-            RouteNetlinkMessage::NewQueueDiscipline(hook_object(loopback.index).to_message()),
+            RouteNetlinkMessage::NewQdisc(hook_object(loopback.index).to_message()),
             "add clsact on lo".to_owned(),
         ),
         Request::create(
-            RouteNetlinkMessage::NewTrafficFilter(filter.to_message()),
+            RouteNetlinkMessage::NewFilter(filter.to_message()),
             format!("redirect packets from lo to {NEAR}"),
         ),
     ])?;

@@ -298,7 +298,7 @@ impl KernelTc {
                 if let Some(device) = &mut snapshot.device {
                     device::note_hook(&mut self.connection, device, &self.interface, true)?;
                 }
-                let message = RouteNetlinkMessage::NewQueueDiscipline(clsact.to_message());
+                let message = RouteNetlinkMessage::NewQdisc(clsact.to_message());
                 self.connection
                     .execute_one(Request::create(message, what))?;
                 snapshot.hook = HookQdisc::Clsact;
@@ -327,7 +327,7 @@ impl KernelTc {
             // Other programs now use the hook, so give up ownership of it.
             return device::note_hook(&mut self.connection, device, &self.interface, false);
         }
-        let message = RouteNetlinkMessage::DelQueueDiscipline(clsact.to_message());
+        let message = RouteNetlinkMessage::DelQdisc(clsact.to_message());
         self.connection
             .execute_one(Request::delete(message, what))?;
         snapshot.hook = HookQdisc::Absent;

@@ -194,8 +194,7 @@ impl StateRemover<'_> {
             .count();
         let ingress = filters_at(self.connection, link.index, Handle::INGRESS)?.len();
         if others + ingress == 0 && self.removal.left.is_empty() {
-            let message =
-                RouteNetlinkMessage::DelQueueDiscipline(hook_object(link.index).to_message());
+            let message = RouteNetlinkMessage::DelQdisc(hook_object(link.index).to_message());
             self.attempt(
                 format!("clsact of {}", link.name),
                 &[Request::delete(message, "delete")],
@@ -288,6 +287,6 @@ fn delete(object: &TcObject) -> Request {
         options: None,
         ..object.clone()
     };
-    let message = RouteNetlinkMessage::DelTrafficFilter(bare.to_message());
+    let message = RouteNetlinkMessage::DelFilter(bare.to_message());
     Request::delete(message, "delete")
 }

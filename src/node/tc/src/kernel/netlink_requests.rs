@@ -259,17 +259,13 @@ fn framed(operation: &KernelOperation, object: &TcObject, interface: &str) -> Re
     let what = format!("{operation} on {on}");
     let message = object.to_message();
     let (new, delete): (fn(_) -> _, fn(_) -> _) = match operation.key() {
-        KernelObjectKey::Class(_) => (
-            RouteNetlinkMessage::NewTrafficClass,
-            RouteNetlinkMessage::DelTrafficClass,
-        ),
-        KernelObjectKey::Root | KernelObjectKey::Leaf(_) => (
-            RouteNetlinkMessage::NewQueueDiscipline,
-            RouteNetlinkMessage::DelQueueDiscipline,
-        ),
+        KernelObjectKey::Class(_) => (RouteNetlinkMessage::NewClass, RouteNetlinkMessage::DelClass),
+        KernelObjectKey::Root | KernelObjectKey::Leaf(_) => {
+            (RouteNetlinkMessage::NewQdisc, RouteNetlinkMessage::DelQdisc)
+        }
         _ => (
-            RouteNetlinkMessage::NewTrafficFilter,
-            RouteNetlinkMessage::DelTrafficFilter,
+            RouteNetlinkMessage::NewFilter,
+            RouteNetlinkMessage::DelFilter,
         ),
     };
     match operation {

@@ -17,7 +17,7 @@ pub(super) struct QdiscCache(BTreeMap<(u32, Handle), TcObject>);
 
 impl QdiscCache {
     pub(super) fn list(connection: &mut Connection) -> Result<Self, TcError> {
-        let message = RouteNetlinkMessage::GetQueueDiscipline(TcObject::default().to_message());
+        let message = RouteNetlinkMessage::GetQdisc(TcObject::default().to_message());
         let listed: Vec<TcObject> = connection.dump_as(&message)?;
         Ok(Self(
             listed
@@ -78,9 +78,7 @@ fn query(
     parent: Handle,
 ) -> Result<Option<TcObject>, TcError> {
     let object = TcObject::at(interface, parent);
-    match connection.get_qdisc_as(&RouteNetlinkMessage::GetQueueDiscipline(
-        object.to_message(),
-    )) {
+    match connection.get_qdisc_as(&RouteNetlinkMessage::GetQdisc(object.to_message())) {
         // The kernel's placeholder for a deleted qdisc.
         Err(error) if error.errno() == Some(libc::EINVAL) => Ok(None),
         result => Ok(result?),

@@ -140,7 +140,7 @@ impl TcSnapshot {
         self.tree
             .insert(KernelObjectKey::Root, KernelObjectConfig::Present);
         let on = TcObject::at(device, Handle::default());
-        for class in dump(connection, &on, RouteNetlinkMessage::GetTrafficClass)? {
+        for class in dump(connection, &on, RouteNetlinkMessage::GetClass)? {
             let (htb::KIND, Some(id)) = (class.kind.as_str(), class_of(class.handle)) else {
                 continue;
             };
@@ -252,7 +252,7 @@ fn filters(
 ) -> Result<FilterIndex, TcError> {
     let mut book = FilterIndex::default();
     let mut own_objects: [Vec<(TcObject, u32_filter::U32Options)>; 2] = Default::default();
-    for object in dump(connection, at, RouteNetlinkMessage::GetTrafficFilter)? {
+    for object in dump(connection, at, RouteNetlinkMessage::GetFilter)? {
         match family_of(object.preference()).filter(|_| object.chain == 0) {
             None if is_pass_filter(&object) => book.has_pass_filter = true,
             None => book.note_other(&object),

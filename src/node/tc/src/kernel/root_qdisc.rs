@@ -33,7 +33,7 @@ impl KernelTc {
                 ..pass_filter(interface)
             };
             self.connection.execute_one(Request::create(
-                RouteNetlinkMessage::NewTrafficFilter(filter.to_message()),
+                RouteNetlinkMessage::NewFilter(filter.to_message()),
                 format!(
                     "add the bpf filter that keeps the root qdisc of {} in force",
                     self.interface
@@ -62,6 +62,6 @@ pub(super) fn delete_pass_filter(
     connection: &mut Connection,
     interface: u32,
 ) -> Result<(), TcError> {
-    let message = RouteNetlinkMessage::DelTrafficFilter(pass_filter(interface).to_message());
+    let message = RouteNetlinkMessage::DelFilter(pass_filter(interface).to_message());
     unless_absent(connection.execute_one(Request::delete(message, "delete the pass filter")))
 }

@@ -70,7 +70,7 @@ fn delete_list(
     family: IpFamily,
     interface: &str,
 ) -> Result<(), TcError> {
-    let message = RouteNetlinkMessage::DelTrafficFilter(list(index, family).to_message());
+    let message = RouteNetlinkMessage::DelFilter(list(index, family).to_message());
     let what = format!("delete the {family} filters on {interface}");
     unless_absent(connection.execute_one(Request::delete(message, what)))
 }
@@ -94,7 +94,7 @@ pub(super) fn delete_hook(
             return Ok(());
         }
     }
-    let message = RouteNetlinkMessage::DelQueueDiscipline(hook_object(index).to_message());
+    let message = RouteNetlinkMessage::DelQdisc(hook_object(index).to_message());
     let what = format!("delete clsact on {interface}");
     unless_absent(connection.execute_one(Request::delete(message, what)))
 }

@@ -23,7 +23,7 @@ pub(super) fn filters_at(
     hook: Handle,
 ) -> Result<Vec<TcObject>, TcError> {
     let at = TcObject::at(interface, hook);
-    dump(connection, &at, RouteNetlinkMessage::GetTrafficFilter)
+    dump(connection, &at, RouteNetlinkMessage::GetFilter)
 }
 
 /// Ignores the error from deleting an object that does not exist: `ENOENT` for a filter or filter

@@ -90,13 +90,13 @@ impl KernelTc {
         let Some(device) = device::find(&mut self.connection, &self.names, &self.interface)? else {
             return Ok(traffic);
         };
-        let list = RouteNetlinkMessage::GetQueueDiscipline(TcMessage::default());
+        let list = RouteNetlinkMessage::GetQdisc(TcMessage::default());
         Ok(self
             .connection
             .dump(&list)?
             .into_iter()
             .filter_map(|object| match object {
-                RouteNetlinkMessage::NewQueueDiscipline(message) => Some(message),
+                RouteNetlinkMessage::NewQdisc(message) => Some(message),
                 _ => None,
             })
             .filter(|leaf| {

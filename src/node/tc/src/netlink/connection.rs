@@ -5,15 +5,15 @@ use std::time::Instant;
 
 use netlink_packet_core::{
     Emitable, NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_DUMP_INTR, NLM_F_ECHO, NLM_F_EXCL,
-    NLM_F_REPLACE, NLM_F_REQUEST, NetlinkDeserializable, NetlinkHeader, NetlinkMessage,
-    NetlinkPayload,
+    NLM_F_REPLACE, NLM_F_REQUEST, NetlinkBuffer, NetlinkDeserializable, NetlinkHeader,
+    NetlinkMessage, NetlinkPayload,
 };
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_sys::{Socket, SocketAddr};
 use nix::sys::socket::{MsgFlags, recv, send, setsockopt, sockopt};
 use nix::sys::time::{TimeVal, TimeValLike};
 
-use super::error::{BatchError, NetlinkError, RejectedRequest, extended_text};
+use super::error::{BatchError, NetlinkError, RejectedRequest};
 
 /// Maximum number of requests per batch. The default receive buffer of 212,992 bytes holds 256
 /// error replies; using half of that leaves room for the kernel's error texts.
@@ -24,9 +24,6 @@ const BATCH_BYTES: usize = 96 * 1024;
 
 /// Size of the receive buffer; the kernel sends dumps in datagrams of up to 32 KiB.
 const RECEIVE_BYTES: usize = 64 * 1024;
-
-/// Size of `struct nlmsghdr`.
-const HEADER: usize = 16;
 
 /// Maximum number of attempts at a dump that concurrent changes keep interrupting.
 const DUMP_ATTEMPTS: usize = 16;
@@ -202,11 +199,13 @@ impl Connection {
                 match answer.payload {
                     NetlinkPayload::InnerMessage(inner) => return Ok(Some(inner)),
                     NetlinkPayload::Error(error) => {
-                        return match -error.raw_code() {
+                        return match -error.code {
                             0 | libc::ENODEV | libc::ENOENT => Ok(None),
-                            errno => {
-                                Err(refusal(0, "look up a netlink object", errno, &error.header))
-                            }
+                            errno => Err(refusal(
+                                "look up a netlink object",
+                                errno,
+                                error.extended_ack_message(),
+                            )),
                         };
                     }
                     _ => {}
@@ -220,16 +219,29 @@ impl Connection {
     /// Only the last asks for an acknowledgement: the kernel works in order and reports errors
     /// regardless, and reading a reply per request would take longer than executing the batch.
     fn send_batch(&mut self, requests: &[Request]) -> Result<usize, NetlinkError> {
-        let count = batch_len(requests);
         let mut bytes = Vec::new();
-        for (index, request) in requests.iter().take(count).enumerate() {
-            let ack = if index + 1 == count { NLM_F_ACK } else { 0 };
-            self.encode(
+        let mut count = 0;
+        let mut last = 0;
+        for request in requests.iter().take(BATCH_MESSAGES) {
+            let start = bytes.len();
+            let sequence = self.sequence.wrapping_add(1);
+            encode(
                 &mut bytes,
                 &request.message,
-                request.flags | NLM_F_REQUEST | ack,
-            );
+                request.flags | NLM_F_REQUEST,
+                sequence,
+            )?;
+            if count > 0 && bytes.len() > BATCH_BYTES {
+                bytes.truncate(start);
+                break;
+            }
+            self.sequence = sequence;
+            last = start;
+            count += 1;
         }
+
+        let mut last = NetlinkBuffer::new(&mut bytes[last..])?;
+        last.set_flags(last.flags() | NLM_F_ACK);
         self.send_bytes(&bytes)?;
         Ok(count)
     }
@@ -257,12 +269,12 @@ impl Connection {
                     continue;
                 };
                 done |= index + 1 == batch.len();
-                if error.raw_code() != 0 {
+                if !error.is_ack() {
                     rejections.push(RejectedRequest {
                         index: offset + index,
                         what: request.what.clone(),
-                        errno: -error.raw_code(),
-                        text: extended_text(&error.header),
+                        errno: -error.code,
+                        text: error.extended_ack_message().map(str::to_owned),
                     });
                 }
             }
@@ -274,6 +286,8 @@ impl Connection {
         &mut self,
         message: &RouteNetlinkMessage,
     ) -> Result<Option<Vec<T>>, NetlinkError> {
+        const LIST: &str = "list netlink objects";
+
         let sequence = self.send_message(message, NLM_F_REQUEST | NLM_F_DUMP)?;
         let mut objects = Vec::new();
         let mut interrupted = false;
@@ -285,17 +299,16 @@ impl Connection {
                 interrupted |= answer.header.flags & NLM_F_DUMP_INTR != 0;
                 match answer.payload {
                     NetlinkPayload::InnerMessage(inner) => objects.push(inner),
-                    NetlinkPayload::Done(done) if done.code < 0 => {
-                        return Err(refusal(0, "list netlink objects", -done.code, &[]));
+                    NetlinkPayload::Done(done) => {
+                        return match done.code {
+                            Some(code @ ..0) => {
+                                Err(refusal(LIST, -code, done.extended_ack_message()))
+                            }
+                            _ => Ok((!interrupted).then_some(objects)),
+                        };
                     }
-                    NetlinkPayload::Done(_) => return Ok((!interrupted).then_some(objects)),
                     NetlinkPayload::Error(error) => {
-                        return Err(refusal(
-                            0,
-                            "list netlink objects",
-                            -error.raw_code(),
-                            &error.header,
-                        ));
+                        return Err(refusal(LIST, -error.code, error.extended_ack_message()));
                     }
                     _ => {}
                 }
@@ -309,24 +322,10 @@ impl Connection {
         flags: u16,
     ) -> Result<u32, NetlinkError> {
         let mut bytes = Vec::new();
-        self.encode(&mut bytes, message, flags);
+        self.sequence = self.sequence.wrapping_add(1);
+        encode(&mut bytes, message, flags, self.sequence)?;
         self.send_bytes(&bytes)?;
         Ok(self.sequence)
-    }
-
-    /// Appends a message with the next sequence number.
-    fn encode(&mut self, bytes: &mut Vec<u8>, message: &RouteNetlinkMessage, flags: u16) {
-        self.sequence = self.sequence.wrapping_add(1);
-        let start = bytes.len();
-        let length = length(message);
-        bytes.resize(start + length.next_multiple_of(4), 0);
-        let mut header = NetlinkHeader::default();
-        header.length = u32::try_from(length).unwrap_or(u32::MAX);
-        header.message_type = message.message_type();
-        header.flags = flags;
-        header.sequence_number = self.sequence;
-        header.emit(&mut bytes[start..start + HEADER]);
-        message.emit(&mut bytes[start + HEADER..start + length]);
     }
 
     fn send_bytes(&self, bytes: &[u8]) -> Result<(), NetlinkError> {
@@ -359,48 +358,43 @@ impl Connection {
     }
 }
 
-/// Returns the size of a message, including its header but not its padding.
-fn length(message: &RouteNetlinkMessage) -> usize {
-    HEADER + Emitable::buffer_len(message)
-}
-
-/// Returns the number of requests in the next batch: at least one, unless there are none.
-fn batch_len(requests: &[Request]) -> usize {
-    let mut bytes = 0;
-    requests
-        .iter()
-        .take(BATCH_MESSAGES)
-        .take_while(|request| {
-            let first = bytes == 0;
-            bytes += length(&request.message).next_multiple_of(4);
-            first || bytes <= BATCH_BYTES
-        })
-        .count()
+/// Appends a message with its header and padding.
+fn encode(
+    bytes: &mut Vec<u8>,
+    message: &RouteNetlinkMessage,
+    flags: u16,
+    sequence: u32,
+) -> Result<(), NetlinkError> {
+    let mut message = NetlinkMessage::from(message.clone());
+    message.header.flags = flags;
+    message.header.sequence_number = sequence;
+    message.emit(bytes)?;
+    bytes.resize(bytes.len().next_multiple_of(4), 0);
+    Ok(())
 }
 
 pub(super) fn read_messages<T: NetlinkDeserializable>(
     mut rest: &[u8],
 ) -> Result<Vec<NetlinkMessage<T>>, NetlinkError> {
     let mut messages = Vec::new();
-    while rest.len() >= HEADER {
-        let message = NetlinkMessage::<T>::deserialize(rest)
-            .map_err(|error| NetlinkError::Malformed(error.to_string()))?;
+    while rest.len() >= NetlinkHeader::LEN {
+        let message = NetlinkMessage::<T>::deserialize(rest)?;
         let used = (message.header.length as usize)
             .next_multiple_of(4)
-            .max(HEADER);
+            .max(NetlinkHeader::LEN);
         messages.push(message);
         rest = rest.get(used..).unwrap_or_default();
     }
     Ok(messages)
 }
 
-fn refusal(index: usize, what: &str, errno: i32, tail: &[u8]) -> NetlinkError {
+fn refusal(what: &str, errno: i32, text: Option<&str>) -> NetlinkError {
     BatchError {
         refusals: vec![RejectedRequest {
-            index,
+            index: 0,
             what: what.to_owned(),
             errno,
-            text: extended_text(tail),
+            text: text.map(str::to_owned),
         }],
     }
     .into()

@@ -3,10 +3,7 @@
 use std::fmt;
 use std::io;
 
-use crate::codec::attributes::{find, text};
-
-/// The extended-acknowledgement attribute that holds the kernel's text.
-const NLMSGERR_ATTR_MSG: u16 = 1;
+use netlink_packet_core::{DecodeError, EncodeError};
 
 #[derive(Debug, thiserror::Error)]
 pub enum NetlinkError {
@@ -17,10 +14,18 @@ pub enum NetlinkError {
     },
     #[error("unusable netlink reply: {0}")]
     Malformed(String),
+    #[error("cannot encode a netlink request: {0}")]
+    Encode(#[from] EncodeError),
     #[error("the kernel did not answer a netlink request within 10 s")]
     TimedOut,
     #[error(transparent)]
     Refused(#[from] BatchError),
+}
+
+impl From<DecodeError> for NetlinkError {
+    fn from(error: DecodeError) -> Self {
+        Self::Malformed(error.to_string())
+    }
 }
 
 impl NetlinkError {
@@ -78,37 +83,3 @@ impl fmt::Display for BatchError {
 }
 
 impl std::error::Error for BatchError {}
-
-/// Extracts the kernel's extended message from an error reply.
-///
-/// `tail` is what follows the error code: the header of the refused message (capped, so without its
-/// body), then the attributes (`netlink_ack` in the kernel's `net/netlink/af_netlink.c`).
-pub(super) fn extended_text(tail: &[u8]) -> Option<String> {
-    const HEADER: usize = 16;
-    find(tail.get(HEADER..)?, NLMSGERR_ATTR_MSG).map(text)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn finds_text_after_other_attributes() {
-        let mut tail = vec![0u8; 16];
-        tail.extend([8, 0, 2, 0, 1, 2, 3, 4]); // OFFS
-        tail.extend([10, 0, 1, 0, b'b', b'u', b's', b'y', b'!', 0, 0, 0]);
-        assert_eq!(extended_text(&tail).as_deref(), Some("busy!"));
-        assert_eq!(extended_text(&tail[..24]), None);
-        assert_eq!(extended_text(&[]), None);
-    }
-
-    #[test]
-    fn malformed_attribute_yields_no_error_text() {
-        let mut tail = vec![0u8; 16];
-        tail.extend([200, 0, 1, 0, b'x']);
-        assert_eq!(extended_text(&tail), None);
-        let mut zero_length = vec![0u8; 16];
-        zero_length.extend([0, 0, 7, 0, 1, 1, 1, 1]);
-        assert_eq!(extended_text(&zero_length), None);
-    }
-}

@@ -4,17 +4,14 @@ use netlink_packet_core::{NetlinkDeserializable, NetlinkPayload};
 use netlink_packet_route::RouteNetlinkMessage;
 
 use super::connection::read_messages;
-use super::error::extended_text;
 use super::{NetlinkError, link};
 
-/// Parses the objects of a datagram, and also the texts of its errors.
+/// Parses the objects of a datagram.
 pub fn messages<T: NetlinkDeserializable>(bytes: &[u8]) -> Result<Vec<T>, NetlinkError> {
     let mut objects = Vec::new();
     for message in read_messages::<T>(bytes)? {
-        match message.payload {
-            NetlinkPayload::InnerMessage(object) => objects.push(object),
-            NetlinkPayload::Error(error) => drop(extended_text(&error.header)),
-            _ => {}
+        if let NetlinkPayload::InnerMessage(object) = message.payload {
+            objects.push(object);
         }
     }
     Ok(objects)

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::os::fd::{AsRawFd, BorrowedFd};
 
 use netlink_packet_route::address::{
-    AddressAttribute, AddressFlags, AddressMessage, AddressScope, CacheInfo,
+    AddressAttribute, AddressCacheInfo, AddressFlags, AddressMessage, AddressScope,
 };
 use netlink_packet_route::link::{
     InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags, LinkInfo, LinkMessage,
@@ -127,7 +127,7 @@ pub fn create_veth(near: VethEnd<'_>, far: VethEnd<'_>, master: Option<u32>) -> 
     let mut message = named(near);
     let master = master.map(LinkAttribute::Controller);
     message.attributes.extend(master);
-    let peer = LinkInfo::Data(InfoData::Veth(InfoVeth::Peer(named(far))));
+    let peer = LinkInfo::Data(InfoData::Veth(vec![InfoVeth::Peer(named(far))]));
     let info = vec![LinkInfo::Kind(InfoKind::Veth), peer];
     message.attributes.push(LinkAttribute::LinkInfo(info));
     let what = format!("create the veth pair {} and {}", near.name, far.name);
@@ -161,7 +161,7 @@ pub fn set_up(link: &Link) -> Request {
 /// that only carries redirected packets.
 pub fn set_up_without_arp(link: &Link) -> Request {
     let what = format!("bring {} up without ARP", link.name);
-    set_flags(link, LinkFlags::Up | LinkFlags::Noarp, what)
+    set_flags(link, LinkFlags::Up | LinkFlags::NoArp, what)
 }
 
 fn set_flags(link: &Link, flags: LinkFlags, what: String) -> Request {
@@ -213,7 +213,7 @@ pub fn add_address(link: &Link, address: IpAddr, prefix_length: u8) -> Request {
     if address.is_ipv6() {
         message
             .attributes
-            .push(AddressAttribute::Flags(AddressFlags::Nodad));
+            .push(AddressAttribute::Flags(AddressFlags::NoDad));
     }
     let what = format!("give {} the address {address}/{prefix_length}", link.name);
     Request::create(RouteNetlinkMessage::NewAddress(message), what)
@@ -223,7 +223,7 @@ pub fn add_address(link: &Link, address: IpAddr, prefix_length: u8) -> Request {
 pub fn add_deprecated_address(link: &Link, address: IpAddr, prefix_length: u8) -> Request {
     let mut request = add_address(link, address, prefix_length);
     if let RouteNetlinkMessage::NewAddress(message) = &mut request.message {
-        let mut lifetimes = CacheInfo::default();
+        let mut lifetimes = AddressCacheInfo::default();
         lifetimes.ifa_valid = u32::MAX;
         message
             .attributes

@@ -115,7 +115,7 @@ fn change(link: &LinkMessage) -> LinkChange {
 fn read_traffic_control(mut bytes: &[u8]) -> Option<Vec<LinkChange>> {
     let mut changes = Vec::new();
     while !bytes.is_empty() {
-        let message = NetlinkBuffer::new_checked(bytes).ok()?;
+        let message = NetlinkBuffer::new(bytes).ok()?;
         match message.message_type() {
             libc::RTM_NEWLINK | libc::RTM_DELLINK => return None,
             // `tcm_parent` of `struct tcmsg`.

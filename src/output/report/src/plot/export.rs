@@ -1,27 +1,29 @@
 //! Converts SVG to PNG and PDF with an embedded font, so that output does not depend on installed
 //! fonts.
 
-use std::sync::{Arc, LazyLock};
-
 use super::font::FONT;
 use super::pdf::pdf;
 use longhaul_core::storage::overwrite_policy::PNG_SOFTWARE;
 use png::{BitDepth, ColorType, Encoder, EncodingError, Filter};
 use resvg::tiny_skia::{Pixmap, Transform};
-use resvg::usvg::{Options, Tree, fontdb};
+use resvg::usvg::{Font, FontData, FontKey, FontResolver, Options, Resolvers, Tree};
 
-/// The embedded font's family name. Every generic family is mapped to it, because text in an
-/// unknown family is silently not rendered.
-const FAMILY: &str = "DejaVu Sans";
+/// Draws all text in the embedded font, whichever family it asks for.
+struct EmbeddedFont;
 
-pub(super) static FONTS: LazyLock<Arc<fontdb::Database>> = LazyLock::new(|| {
-    let mut fonts = fontdb::Database::new();
-    fonts.load_font_data(FONT.clone());
-    fonts.set_sans_serif_family(FAMILY);
-    fonts.set_serif_family(FAMILY);
-    fonts.set_monospace_family(FAMILY);
-    Arc::new(fonts)
-});
+impl FontResolver for EmbeddedFont {
+    fn select_font(&self, _: &Font) -> Option<FontKey> {
+        Some(FontKey(0))
+    }
+
+    fn select_fallback(&self, _: char, _: &Font, _: &[FontKey]) -> Option<FontKey> {
+        None
+    }
+
+    fn load(&self, _: FontKey) -> Option<FontData> {
+        Some(FontData::new(FONT.as_slice(), 0))
+    }
+}
 
 /// Maximum width or height of a PNG, in pixels.
 const MAX_SIDE: f32 = 16_384.0;
@@ -42,12 +44,11 @@ pub enum PlotError {
 
 /// Parses an SVG using only the embedded font.
 pub(super) fn tree(svg: &str) -> Result<Tree, PlotError> {
-    let options = Options {
-        font_family: FAMILY.to_owned(),
-        fontdb: Arc::clone(&FONTS),
-        ..Options::default()
+    let resolvers = Resolvers {
+        font: &EmbeddedFont,
+        ..Resolvers::default()
     };
-    Ok(Tree::from_str(svg, &options)?)
+    Ok(Tree::from_str(svg, &Options::default(), &resolvers)?)
 }
 
 /// File extensions of the supported picture formats.

@@ -215,7 +215,7 @@ fn text_boxes(group: &Group, boxes: &mut Vec<(String, Rect, bool)>) {
             Node::Text(text) => {
                 let content: String = text.chunks().iter().map(TextChunk::text).collect();
                 let is_turned = text.abs_transform().has_skew();
-                boxes.push((content, node.abs_bounding_box(), is_turned));
+                boxes.push((content, node.abs_bounding_box().unwrap(), is_turned));
             }
             _ => {}
         }

@@ -159,10 +159,7 @@ fn routing_rule(
         ProtocolPorts::Protocol(protocol) => Some(protocol.number(&network)),
         ProtocolPorts::Port(_, ports) if ports.first() > MAX_RULE_PORT => return None,
         ProtocolPorts::Port(transport, ports) => {
-            let range = RulePortRange {
-                start: ports.first(),
-                end: ports.last().min(MAX_RULE_PORT),
-            };
+            let range = RulePortRange::new(ports.first(), ports.last().min(MAX_RULE_PORT));
             message
                 .attributes
                 .push(RuleAttribute::DestinationPortRange(range));

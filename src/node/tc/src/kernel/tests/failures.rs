@@ -89,7 +89,7 @@ fn batch_reports_every_rejected_request() {
                 ..TcObject::default()
             };
             Request::create(
-                RouteNetlinkMessage::NewTrafficClass(class.to_message()),
+                RouteNetlinkMessage::NewClass(class.to_message()),
                 format!("add {index}"),
             )
         })
