@@ -13,6 +13,7 @@ use clap::Args;
 use longhaul_console::output;
 use longhaul_core::message::Message;
 use longhaul_core::remedy;
+use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage;
 use longhaul_experiment::claims_page::{JudgedRun, MARK, page_with_intro};
 use longhaul_experiment::report;
@@ -38,7 +39,7 @@ pub(super) struct ClaimsArgs {
     #[arg(required = true, value_name = "RUN")]
     runs: Vec<PathBuf>,
     /// File to write the Markdown summary to [default: standard output]
-    #[arg(long, short, alias = "out", value_name = "FILE")]
+    #[arg(long, short, value_name = "FILE")]
     output: Option<PathBuf>,
     /// Markdown file to insert at the top of the summary
     #[arg(long, value_name = "FILE")]
@@ -109,7 +110,7 @@ fn judge_runs(paths: &[PathBuf], folder: &Path) -> anyhow::Result<(Vec<JudgedRun
     let mut runs = Vec::new();
     let mut changed = Vec::new();
     for path in newest(paths)? {
-        let (directory, description) = RunDirectory::existing(&path)?;
+        let (directory, description) = RunDirectory::for_reading(&path)?;
         let judged = report::judged(&directory, &description)?;
         let text = directory.text("plan.yaml")?;
         let is_complete = description.settings.is_empty()
@@ -118,6 +119,8 @@ fn judge_runs(paths: &[PathBuf], folder: &Path) -> anyhow::Result<(Vec<JudgedRun
             .iter()
             .find(|(_, other)| *other == text)
             .filter(|_| is_complete);
+        let errors = directory.known_errors(&description);
+        output::eprint(errors.warning(&shown_path(&path)).map(Message::warning));
         if plan.is_none() {
             changed.push(path);
         }
@@ -126,6 +129,7 @@ fn judge_runs(paths: &[PathBuf], folder: &Path) -> anyhow::Result<(Vec<JudgedRun
             file: plan.map(|(file, _)| file.clone()),
             claims: description.claims,
             judged,
+            errors,
         });
     }
     Ok((runs, changed))
@@ -137,7 +141,7 @@ fn newest(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     let mut last: BTreeMap<String, (String, PathBuf)> = BTreeMap::new();
     let has_runs = paths.iter().any(|path| is_run(path));
     for path in paths.iter().filter(|path| !has_runs || is_run(path)) {
-        let (directory, _) = RunDirectory::existing(path)?;
+        let (directory, _) = RunDirectory::for_reading(path)?;
         let record: serde_json::Value = directory
             .text("run.json")
             .ok()

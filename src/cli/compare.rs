@@ -77,6 +77,7 @@ pub(super) fn run(args: &CompareArgs, out: &mut dyn Write) -> anyhow::Result<Exi
             DistributionAssumptionArg::Deterministic => DistributionAssumption::Deterministic,
         }),
     )?;
+    output::eprint(comparison.warnings.iter().map(Message::warning));
     let has_failed = args.tolerance.is_some()
         && count(&comparison, ChangeVerdict::Regression)
             + count(&comparison, ChangeVerdict::Missing)

@@ -31,7 +31,7 @@ pub(super) struct MergeArgs {
     #[arg(required = true, value_name = "DIR")]
     runs: Vec<PathBuf>,
     /// Output directory: a new one, or an existing run of the same plan to add to
-    #[arg(long, short, alias = "out", value_name = "DIR")]
+    #[arg(long, short, value_name = "DIR")]
     output: PathBuf,
 }
 

@@ -53,7 +53,7 @@ struct NewArgs {
     #[arg(value_parser = PossibleValuesParser::new(KINDS.iter().map(|kind| kind.name())))]
     kind: String,
     /// File to write instead of standard output
-    #[arg(long, short, alias = "out", value_name = "FILE")]
+    #[arg(long, short, value_name = "FILE")]
     output: Option<PathBuf>,
 }
 
@@ -86,9 +86,6 @@ pub(super) struct PlanOverrideArgs {
     /// Random seed, overriding the plan's
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// The run that is resumed
-    #[arg(skip)]
-    pub(super) resumed: Option<PathBuf>,
 }
 
 impl PlanOverrideArgs {
@@ -108,23 +105,6 @@ impl PlanOverrideArgs {
         self.all()
             .iter()
             .any(|plan_override| plan_override.path() == "repetitions")
-    }
-
-    /// Adds a setting, unless its path has one already.
-    pub(super) fn set_default(&mut self, plan_override: PlanOverride) {
-        if self
-            .set
-            .iter()
-            .all(|other| other.path() != plan_override.path())
-        {
-            self.set.push(plan_override);
-        }
-    }
-
-    fn resumed_run(&self) -> Option<&Path> {
-        self.resumed
-            .as_deref()
-            .filter(|run| run.join("plan.json").exists())
     }
 
     fn all(&self) -> Vec<PlanOverride> {
@@ -191,9 +171,6 @@ pub(super) fn load(path: &Path, settings: &PlanOverrideArgs) -> anyhow::Result<P
         Some(kept) if file != path => read_plan_input(&kept.find(folder, file)),
         _ => read_plan_input(file),
     };
-    let resumed = settings.resumed_run();
-    let run = resumed.or(path.ends_with("plan.yaml").then_some(folder));
-    let draws = run.map_or_default(RunDirectory::draw_default);
     let mut overrides = settings.all();
     if kept.is_some() && path.ends_with("plan.yaml") {
         let recorded: Vec<PlanOverride> = RunDirectory::recorded_settings(folder)?
@@ -202,7 +179,7 @@ pub(super) fn load(path: &Path, settings: &PlanOverrideArgs) -> anyhow::Result<P
             .collect();
         overrides.splice(..0, recorded);
     }
-    let mut plan = print_errors(Plan::load_drawing(draws, path, &overrides, read))?;
+    let mut plan = print_errors(Plan::load_with(path, &overrides, read))?;
     if kept.is_some() {
         plan.folder = PlanFileCopies::folder(folder);
     }
@@ -214,15 +191,10 @@ pub(super) fn load_example(
     example: PaperExample,
     settings: &PlanOverrideArgs,
 ) -> anyhow::Result<Plan> {
-    let draws = settings
-        .resumed_run()
-        .map_or_default(RunDirectory::draw_default);
     let path = example.plan_path();
-    let loaded = Plan::load_drawing(draws, &path, &settings.all(), |file| {
-        match example.text(file) {
-            Some(text) => Ok(text.as_bytes().to_vec()),
-            None => read_plan_input(file),
-        }
+    let loaded = Plan::load_with(&path, &settings.all(), |file| match example.text(file) {
+        Some(text) => Ok(text.as_bytes().to_vec()),
+        None => read_plan_input(file),
     });
     print_errors(loaded)
 }

@@ -43,7 +43,7 @@ pub(super) struct ReportArgs {
     run: Vec<PathBuf>,
     /// Output directory, or .html file for a recording [default: the directory of the run or
     /// recording]
-    #[arg(long, short, alias = "out", value_name = "PATH")]
+    #[arg(long, short, value_name = "PATH")]
     output: Option<PathBuf>,
     /// Width of the images in figures/, such as 85mm for one column of a paper [default: page
     /// width]
@@ -99,7 +99,7 @@ pub(super) fn run(args: &ReportArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         return report_recording(args, out);
     }
 
-    let (directory, description) = RunDirectory::existing(run)?;
+    let (directory, description) = RunDirectory::for_reading(run)?;
     args.recording.refuse_for_run(run)?;
     let output = args.output.as_ref().unwrap_or(run);
     if !is_same(output, run) {
@@ -182,7 +182,7 @@ pub(super) fn print_and_write(
     ))
 }
 
-fn is_same(a: &Path, b: &Path) -> bool {
+pub(super) fn is_same(a: &Path, b: &Path) -> bool {
     a == b
         || a.canonicalize()
             .is_ok_and(|a| b.canonicalize().is_ok_and(|b| a == b))

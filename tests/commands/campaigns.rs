@@ -167,8 +167,9 @@ fn resume_completes_interrupted_run_of_extended_plan() {
         "run plan.yaml --shard 99/99 --output grown/.extension-moving",
         0,
     );
+    assert_has(&expect_exit(folder, "report grown", 0), "not finished");
     assert_has(
-        &expect_exit(folder, "report grown", 2),
+        &expect_exit(folder, "merge grown --output merged", 2),
         "interrupted while being extended",
     );
     assert_has(

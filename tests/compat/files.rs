@@ -76,7 +76,7 @@ fn first_release_files_are_read() {
         ("replay --dry-run trace.csv", "2 steps for 2 nodes"),
         ("plan check plan.yaml", "4 trials: 2 repetitions, seed 1"),
         (
-            "place -t traffic.csv -d net.csv -n nodes.yaml -s services.yaml -f placement.yaml",
+            "place --traffic traffic.csv --matrix net.csv --capacities nodes.yaml --services services.yaml --current placement.yaml",
             "0 moves",
         ),
         (

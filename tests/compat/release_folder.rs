@@ -1,5 +1,7 @@
 //! Runs longhaul on copies of the files that a release wrote.
 
+use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
@@ -38,7 +40,7 @@ impl Folder {
     }
 
     pub(crate) fn write(&self, name: &str, content: &str) {
-        std::fs::write(self.join(name), content).unwrap();
+        fs::write(self.join(name), content).unwrap();
     }
 
     pub(crate) fn start_lab(&self, file: &str) -> RunningLab<'_> {
@@ -76,6 +78,23 @@ impl Folder {
     pub(crate) fn resume(&self, code: i32, run: &str, options: &str) -> String {
         let line = format!("run {run}/plan.yaml --output {run} --resume {options}");
         self.run(code, line.trim_end())
+    }
+
+    /// Asserts that `run` cannot be resumed or extended because of `error`, and stays untouched.
+    pub(crate) fn assert_not_resumed(&self, run: &str, error: &str) {
+        let before = contents(&self.join(run));
+        for options in ["", "--repetitions 9", "--shard 1/2", "--engine slurm"] {
+            let printed = self.resume(2, run, options);
+            let remedy = format!("repeat it with `longhaul run {run}/plan.yaml --output NEW`");
+            assert!(
+                printed.contains(error) && printed.contains(&remedy),
+                "{printed}"
+            );
+            assert!(
+                contents(&self.join(run)) == before,
+                "{run} has changed: {options}"
+            );
+        }
     }
 
     /// Asserts that `run` has every row of the `metrics.csv` of the stored run `released`.
@@ -125,4 +144,17 @@ impl Drop for RunningLab<'_> {
 
 pub(crate) fn read(path: &Path) -> Value {
     text(path).parse().unwrap()
+}
+
+/// Returns the content of each file below `folder`, and `None` for each folder.
+pub(crate) fn contents(folder: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
+    let mut all = BTreeMap::new();
+    for entry in fs::read_dir(folder).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            all.extend(contents(&path));
+        }
+        all.insert(path.clone(), fs::read(path).ok());
+    }
+    all
 }

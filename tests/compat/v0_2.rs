@@ -13,6 +13,7 @@ use tempfile::TempDir;
 
 use crate::files::copy;
 use crate::recorded::missing;
+use crate::release_folder::Folder;
 
 const FIRST_TRIAL: &str = "trials/p0-t0-r0-s0";
 
@@ -91,40 +92,28 @@ fn assert_reported(name: &str) -> TempDir {
     folder
 }
 
-/// Removes a trial of a stored run, and asserts that `--resume` runs only that one again.
-fn assert_reported_and_resumed(name: &str) {
-    let folder = assert_reported(name);
-    let copy = folder.path().join(name);
+#[test]
+fn run_without_known_errors_is_reported_and_resumed() {
+    let folder = assert_reported("chains");
+    let copy = folder.path().join("chains");
     fs::remove_dir_all(copy.join(FIRST_TRIAL)).unwrap();
-    let line = format!("run {name}/plan.yaml --repetitions 1 --output {name} --resume");
-    let printed = run(folder.path(), &line);
+    let line = "run chains/plan.yaml --repetitions 1 --output chains --resume";
+    let printed = run(folder.path(), line);
     assert!(printed.contains("1 trial run"), "{printed}");
-    assert_same_fields(&stored(name).join(FIRST_TRIAL), &copy.join(FIRST_TRIAL));
+    assert_same_fields(&stored("chains").join(FIRST_TRIAL), &copy.join(FIRST_TRIAL));
 }
 
 #[test]
-fn saved_balancing_run_can_be_resumed() {
-    assert_reported_and_resumed("balancing");
-}
-
-#[test]
-fn saved_placement_run_can_be_resumed() {
-    assert_reported_and_resumed("placement");
-}
-
-#[test]
-fn saved_rescheduling_run_can_be_resumed() {
-    assert_reported_and_resumed("rescheduling");
-}
-
-#[test]
-fn saved_domains_run_can_be_resumed() {
-    assert_reported_and_resumed("domains");
-}
-
-#[test]
-fn saved_chains_run_can_be_resumed() {
-    assert_reported_and_resumed("chains");
+fn runs_with_known_errors_are_reported_but_not_resumed() {
+    for (name, error) in [
+        ("balancing", "one draw of random nodes"),
+        ("placement", "the order of services"),
+        ("rescheduling", "the trigger ignored timeouts"),
+        ("domains", "managers were down"),
+    ] {
+        assert_reported(name);
+        Folder::with("0.2.0", &[name]).assert_not_resumed(name, error);
+    }
 }
 
 #[test]
@@ -201,7 +190,7 @@ fn measurements_keep_released_fields() {
             "replay --lab --measure --every 2s light.csv heavy.csv",
         ),
     ] {
-        let line = format!("{line} --backend userspace --tolerance 1s --out {name}");
+        let line = format!("{line} --backend userspace --tolerance 1s --output {name}");
         run(&files, &line);
         assert_same_fields(&stored(name), &files.join(name));
     }

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use crate::files::copy;
 use crate::recorded::missing;
-use crate::release_folder::{Folder, read};
+use crate::release_folder::{Folder, contents, read};
 use crate::v0_2::{assert_same_fields, text};
 
 const RELEASE: &str = "0.3.0";
@@ -61,10 +61,13 @@ fn interrupted_run_is_resumed() {
 }
 
 #[test]
-fn interrupted_extension_is_finished() {
+fn interrupted_extension_is_reported_and_finished() {
     let folder = Folder::with(RELEASE, &["extending", "files"]);
-    let printed = folder.run(2, "report extending");
-    assert!(printed.contains("--resume"), "{printed}");
+    let before = contents(&folder.join("extending"));
+    let printed = folder.run(0, "report extending --output paper");
+    assert!(printed.contains("(16 of 20 trials)"), "{printed}");
+    assert!(contents(&folder.join("extending")) == before);
+
     let printed = folder.run(
         0,
         "run files/extended-plan.yaml --output extending --resume",
@@ -86,7 +89,7 @@ fn finished_slurm_job_is_merged() {
     for program in ["sbatch", "scancel", "squeue"] {
         symlink("/bin/true", folder.join(program)).unwrap();
     }
-    folder.resume(0, "job-slurm", "--on slurm");
+    folder.resume(0, "job-slurm", "--engine slurm");
     folder.assert_metrics("job-slurm", "merged");
 }
 
@@ -94,7 +97,7 @@ fn finished_slurm_job_is_merged() {
 fn kubernetes_job_is_looked_up_in_its_cluster() {
     let folder = Folder::with(RELEASE, &["job-kubernetes"]);
     symlink(stored("empty-cluster"), folder.join("kubectl")).unwrap();
-    let printed = folder.resume(1, "job-kubernetes", "--on kubernetes");
+    let printed = folder.resume(1, "job-kubernetes", "--engine kubernetes");
     assert!(printed.contains("16 trials left"), "{printed}");
     let calls = text(folder.join("calls.txt"));
     let lookup = "--context=test --namespace=study get jobs --field-selector=metadata.name=job";
@@ -122,7 +125,7 @@ fn measurements_keep_released_fields() {
     // Ignore the verdict, which depends on the machine's load.
     folder.run(
         0,
-        "verify verify-virtual/intended.csv --backend userspace --tolerance 1s --out new",
+        "verify verify-virtual/intended.csv --backend userspace --tolerance 1s --output new",
     );
     assert_same_fields(&stored("verify-virtual"), &folder.join("new"));
     let result = read(&folder.join("new/result.json"));
@@ -143,7 +146,7 @@ fn saved_traffic_gives_a_recommendation_with_released_fields() {
     }
     let released = "traffic/recommendation.json";
     let line =
-        "place --kube --namespace shop --traffic edges.csv --delays delays.csv --pin gateway";
+        "place --kube --namespace shop --traffic edges.csv --matrix delays.csv --pin gateway";
     // The released move took cart away from redis, although the calls between them are unknown.
     let current = folder.assert_fields(line, released);
     assert_eq!(current["before"], read(&stored(released))["before"]);
@@ -169,7 +172,7 @@ fn saved_traffic_gives_a_recommendation_with_released_fields() {
 fn saved_placement_problem_is_solved() {
     let folder = Folder::with(RELEASE, &[]);
     copy(&stored("traffic/saved"), &folder.join(""));
-    let line = "place -t traffic.csv -d delays.csv -n nodes.yaml -s services.yaml -f current.yaml";
+    let line = "place --traffic traffic.csv --matrix delays.csv --capacities nodes.yaml --services services.yaml --current current.yaml";
     let printed = folder.run(0, line);
     assert!(printed.contains("300000 KB·ms → 34615 KB·ms"), "{printed}");
 }
@@ -205,7 +208,7 @@ fn traffic_reads_released_queries_and_names() {
         "destination_workload": "cart-service",
         "destination_workload_namespace": "shop",
     }));
-    let files = "--source traffic/queries.yaml --names traffic/names.csv";
+    let files = "--metrics traffic/queries.yaml --names traffic/names.csv";
     let line = format!("traffic --namespace shop --prometheus {url} {files}");
     let traffic = Folder::with(RELEASE, &["traffic"]).assert_fields(&line, "traffic/traffic.json");
     assert_eq!(traffic["edges"][0]["to"], "cart");

@@ -1,7 +1,5 @@
 //! Tests with files that release 0.4.0 (commit a64db269) wrote or read. `fixtures/0.4.0.tar.gz`
 //! holds them unchanged, without images, HTML pages, LaTeX tables and captures.
-//!
-//! `pytest_api.py` compares the pytest plugin with the copy there.
 
 use std::os::unix::fs::symlink;
 
@@ -41,11 +39,9 @@ fn starter_run_is_reported() {
 }
 
 #[test]
-fn interrupted_run_is_resumed_with_its_random_placements() {
-    let folder = Folder::with(RELEASE, &["interrupted"]);
-    let printed = folder.resume(0, "interrupted", "");
-    assert!(printed.contains("\n2 trials run"), "{printed}");
-    folder.assert_metrics("interrupted", "starter");
+fn run_with_a_single_draw_is_not_resumed() {
+    Folder::with(RELEASE, &["interrupted"])
+        .assert_not_resumed("interrupted", "one draw of random nodes");
 }
 
 #[test]
@@ -101,7 +97,7 @@ fn recommendation_keeps_released_fields_and_is_read() {
         symlink(input, folder.join(name)).unwrap();
     }
     let released = "traffic/saved/recommendation.json";
-    let line = "place --kube --namespace shop --traffic edges.csv --delays delays.csv \
+    let line = "place --kube --namespace shop --traffic edges.csv --matrix delays.csv \
                 --pin gateway --by bytes";
     let current = folder.assert_fields(line, released);
     let stored: Value = text(folder.stored(released)).parse().unwrap();

@@ -1,8 +1,5 @@
 //! Tests with files that release 0.5.0 (commit 043886de) wrote or read. `fixtures/0.5.0.tar.gz`
 //! holds them unchanged, without images, HTML pages and LaTeX tables.
-//!
-//! `pytest_api.py` compares the pytest plugin with the copy there, and `released/hosts.rs` upgrades
-//! hosts that hold a change of that release.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -39,12 +36,9 @@ fn runs_are_reported() {
 }
 
 #[test]
-fn interrupted_run_is_resumed() {
-    let folder = Folder::with(RELEASE, &["interrupted"]);
-    let printed = folder.resume(0, "interrupted", "");
-    assert!(printed.contains("\n4 trials run"), "{printed}");
-    // `decision` is a computing time.
-    folder.assert_metrics_except("interrupted", "moves", &["decision"]);
+fn run_in_the_order_of_its_files_is_not_resumed() {
+    Folder::with(RELEASE, &["interrupted"])
+        .assert_not_resumed("interrupted", "the order of services");
 }
 
 #[test]

@@ -1,15 +1,10 @@
 //! Tests with files that release 0.6.0 (commit b461295b) wrote or read. `fixtures/0.6.0.tar.gz`
 //! holds them unchanged, without images, HTML pages and LaTeX tables.
 //!
-//! `pytest_api.py` compares the pytest plugin with the copy there, and
 //! `tests/hosts/released_files.rs` uses the files that need hosts.
 
-use longhaul_agent::hold_request::HoldRequest;
-use longhaul_agent::protocol::{Request, RequestMessage, Response, ResponseMessage};
-use longhaul_harness::{fixtures, skip_without_namespaces};
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use longhaul_harness::skip_without_namespaces;
+use serde_json::Value;
 
 use crate::recorded::missing;
 use crate::release_folder::{Folder, read};
@@ -51,13 +46,9 @@ fn run_is_a_baseline_for_new_runs() {
 }
 
 #[test]
-fn interrupted_run_is_resumed() {
-    let folder = Folder::with(RELEASE, &["interrupted"]);
-    let printed = folder.resume(0, "interrupted", "");
-    assert!(printed.contains("\n3 trials run"), "{printed}");
-    // `decision` is a computing time.
-    folder.assert_metrics_except("interrupted", "whole", &["decision"]);
-    assert_verdicts(&folder, "interrupted");
+fn rescheduling_run_is_not_resumed() {
+    Folder::with(RELEASE, &["interrupted"])
+        .assert_not_resumed("interrupted", "the trigger ignored timeouts");
 }
 
 #[test]
@@ -97,35 +88,4 @@ fn recording_is_extended() {
     let added = extended.strip_prefix(&released).unwrap();
     let cells: Vec<usize> = added.lines().map(|row| row.split(',').count()).collect();
     assert_eq!(cells, [8; 6], "{output:?}");
-}
-
-/// A request for the agent's worker, or for its keeper.
-#[derive(Serialize, Deserialize)]
-#[serde(untagged)]
-pub(crate) enum AnyRequest {
-    Worker(Box<Request>),
-    Keeper(HoldRequest),
-}
-
-/// Asserts that `T` reads each recorded message without dropping a field. Returns their number.
-fn assert_messages_are_read<T: Serialize + DeserializeOwned>(direction: &str) -> usize {
-    let mut count = 0;
-    for step in ["1-apply", "2-set", "3-partition", "4-status"] {
-        let file = format!("agent/{step}.{direction}.jsonl");
-        for line in fixtures::text(RELEASE, &file).lines() {
-            let message: T = longhaul_core::json::from_str(line)
-                .unwrap_or_else(|error| panic!("{file}: {error}: {line}"));
-            let lost = missing(&line.parse().unwrap(), &json!(message));
-            assert_eq!(lost, None, "{file}: {line}");
-            count += 1;
-        }
-    }
-    count
-}
-
-#[test]
-fn messages_of_protocol_10_are_read_whole() {
-    let requests = assert_messages_are_read::<RequestMessage<AnyRequest>>("requests");
-    let replies = assert_messages_are_read::<ResponseMessage<Response>>("replies");
-    assert!(requests > 0 && replies == requests, "{requests}, {replies}");
 }

@@ -1,22 +1,15 @@
 //! Tests with files that release 0.7.0 (commit 40962d57) wrote or read. `fixtures/0.7.0.tar.gz`
 //! holds them unchanged, without images, HTML pages and LaTeX tables.
 //!
-//! `pytest_api.py` compares the pytest plugin with the copy there, and
 //! `tests/hosts/released_files.rs` uses the files that need hosts.
 
 use std::fs;
 
-use longhaul_agent::earlier_form;
-use longhaul_agent::protocol::{RequestMessage, Response, ResponseMessage};
-use longhaul_harness::{fixtures, skip_without_namespaces};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-use serde_json::json;
+use longhaul_harness::skip_without_namespaces;
 
-use crate::recorded::missing;
 use crate::release_folder::{Folder, read};
 use crate::v0_2::text;
-use crate::v0_6::{AnyRequest, assert_verdicts};
+use crate::v0_6::assert_verdicts;
 
 const RELEASE: &str = "0.7.0";
 
@@ -36,22 +29,17 @@ fn run_is_a_baseline_for_new_runs() {
 }
 
 #[test]
-fn interrupted_run_is_resumed() {
-    let folder = Folder::with(RELEASE, &["interrupted"]);
-    let printed = folder.resume(0, "interrupted", "");
-    assert!(printed.contains("\n3 trials run"), "{printed}");
-    // `decision` is a computing time.
-    folder.assert_metrics_except("interrupted", "whole", &["decision"]);
-    assert_verdicts(&folder, "interrupted");
+fn rescheduling_run_is_not_resumed() {
+    Folder::with(RELEASE, &["interrupted"])
+        .assert_not_resumed("interrupted", "the trigger ignored timeouts");
 }
 
-/// In this run, `ilp` moved nothing and calls without sizes cost nothing.
 #[test]
-fn placement_run_is_resumed_by_its_own_rules() {
-    let folder = Folder::with(RELEASE, &["placers"]);
-    let printed = folder.resume(0, "placers", "");
-    assert!(printed.contains("ilp places nothing"), "{printed}");
-    folder.assert_metrics_except("placers", "placers-whole", &["time", "processorTime"]);
+fn placement_run_is_not_resumed() {
+    Folder::with(RELEASE, &["placers"]).assert_not_resumed(
+        "placers",
+        "placers without `anew` moved nothing; calls without sizes cost nothing",
+    );
 }
 
 #[test]
@@ -102,31 +90,4 @@ fn rejection_keeps_released_fields() {
     // Counts of zero are left out, so every node must have sent packets.
     folder.run(0, "measure --probes 2 --tolerance 1s");
     folder.assert_fields("status", "files/status.json");
-}
-
-/// Asserts that `T` reads each recorded message, and that an agent or a command of that release
-/// would get all of it back. Returns the number of messages.
-fn assert_messages_are_read<T: Serialize + DeserializeOwned>(direction: &str) -> usize {
-    let mut count = 0;
-    for step in ["1-apply", "2-set", "3-reject", "4-status"] {
-        let file = format!("agent/{step}.{direction}.jsonl");
-        for line in fixtures::text(RELEASE, &file).lines() {
-            let message: T = longhaul_core::json::from_str(line)
-                .unwrap_or_else(|error| panic!("{file}: {error}: {line}"));
-            let mut written = json!(message);
-            earlier_form::convert(&mut written);
-
-            assert_eq!(missing(&line.parse().unwrap(), &written), None, "{file}");
-            assert!(!written.to_string().contains("\"per_packet\""), "{file}");
-            count += 1;
-        }
-    }
-    count
-}
-
-#[test]
-fn messages_of_protocol_11_are_read_whole() {
-    let requests = assert_messages_are_read::<RequestMessage<AnyRequest>>("requests");
-    let replies = assert_messages_are_read::<ResponseMessage<Response>>("replies");
-    assert!(requests > 0 && replies == requests, "{requests}, {replies}");
 }

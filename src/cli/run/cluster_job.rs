@@ -21,7 +21,7 @@ use longhaul_kubernetes::parse_image;
 pub(super) struct JobArgs {
     /// Submit the trials as a job to this scheduler, wait for it, and merge the results; Ctrl-C
     /// cancels the job
-    #[arg(long = "engine", alias = "on", value_name = "ENGINE", value_parser = PossibleValuesParser::new(ENGINES.map(JobEngine::name)), group = "namespaced", conflicts_with_all = ["until_failure", "trial", "only", "remote"], help_heading = "Several machines")]
+    #[arg(long = "engine", value_name = "ENGINE", value_parser = PossibleValuesParser::new(ENGINES.map(JobEngine::name)), group = "namespaced", conflicts_with_all = ["until_failure", "trial", "only", "remote"], help_heading = "Several machines")]
     on: Option<String>,
     /// Number of shards to split the job into [default: 20]
     #[arg(long, value_name = "COUNT", requires = "on", value_parser = clap::value_parser!(u16).range(1..=1_000), help_heading = "Several machines")]

@@ -7,7 +7,7 @@ mod progress_lines;
 mod resources;
 
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -80,7 +80,7 @@ pub(super) struct RunArgs {
     #[arg(long, value_name = "STRATEGY")]
     only: Vec<String>,
     /// Output directory [default: runs/NAME-TIME]
-    #[arg(long, short, alias = "out", value_name = "DIR")]
+    #[arg(long, short, value_name = "DIR")]
     output: Option<PathBuf>,
     /// Resume the run in the --output directory, running only the missing trials, including any
     /// added to the plan since
@@ -160,6 +160,24 @@ impl RunArgs {
         }
     }
 
+    /// Returns the note for a plan that is the copy in another run, if that run has other rules.
+    fn repeat_note(&self) -> Option<String> {
+        let plan = self
+            .plan
+            .as_ref()
+            .filter(|plan| plan.ends_with("plan.yaml"))?;
+        let run = plan.parent().filter(|run| !run.as_os_str().is_empty());
+        let run = run.unwrap_or(Path::new("."));
+        if self
+            .output
+            .as_ref()
+            .is_some_and(|output| super::report::is_same(output, run))
+        {
+            return None;
+        }
+        RunDirectory::repeat_note(run)
+    }
+
     /// Returns the arguments that select the plan.
     fn plan_arguments(&self) -> String {
         let file = self.plan.iter().map(|path| quoted(&path.to_string_lossy()));
@@ -187,6 +205,7 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     for warning in plan.warnings() {
         super::unused_inputs::warn(warning);
     }
+    output::eprint(args.repeat_note().map(Message::note));
     if args.dry_run {
         let trials = prepared.trials()?;
         output::print(out, super::plan::overview(plan, &trials))?;

@@ -11,11 +11,7 @@ use longhaul_uml::Kernel;
 
 impl RunResources for RunArgs {
     fn load_plan(&self, adjustments: &PlanAdjustments) -> anyhow::Result<Plan> {
-        let mut settings = self.settings.with_repetitions(adjustments.repetitions);
-        settings.resumed.clone_from(&adjustments.resumed);
-        if let Some(setting) = &adjustments.default {
-            settings.set_default(setting.clone());
-        }
+        let settings = self.settings.with_repetitions(adjustments.repetitions);
         match (&self.plan, self.example) {
             (Some(path), _) => plan::load(path, &settings),
             (None, Some(example)) => plan::load_example(example, &settings),

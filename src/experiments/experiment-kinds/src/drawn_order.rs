@@ -21,10 +21,9 @@ pub(crate) enum TrialOrder {
 }
 
 impl TrialOrder {
-    /// Returns the order that all strategies of the trial's repetition share. `may_draw` is the
-    /// result of `ScenarioInput::draws_order`.
-    pub(crate) fn new(may_draw: bool, trial: &Trial) -> Self {
-        if may_draw && trial.has_own_layout() {
+    /// Returns the order that all strategies of the trial's repetition share.
+    pub(crate) fn new(trial: &Trial) -> Self {
+        if trial.has_own_layout() {
             Self::Drawn(trial.layout)
         } else {
             Self::Listed
@@ -169,7 +168,6 @@ mod tests {
     use std::path::Path;
 
     use longhaul_experiment::kind_traits::TrialClockReading;
-    use longhaul_experiment::plan::DrawDefault;
     use longhaul_experiment::trials::Plan;
     use longhaul_formats::ReadError;
 
@@ -195,15 +193,14 @@ mod tests {
     );
 
     /// Returns the rounded `metric` of each trial.
-    fn results(text: &str, metric: &str, listing: Listing, draws: DrawDefault) -> Vec<String> {
+    fn results(text: &str, metric: &str, listing: Listing) -> Vec<String> {
         let (names, matrix) = listing;
         let services = names.map(|name| format!("{{name: {name}, cpu: 400, memory: 1}}"));
         let graph = format!(
             "apiVersion: longhaul/v1\nservices: [{}]\n{TRAFFIC}",
             services.join(", ")
         );
-        let plan = Plan::load_drawing(
-            draws,
+        let plan = Plan::load_with(
             Path::new("plan.yaml"),
             &[],
             |path: &Path| -> Result<Vec<u8>, ReadError> {
@@ -237,25 +234,15 @@ mod tests {
         ] {
             let text =
                 format!("{HEAD}{section}  nodes: {{cpu: 1000, memory: 9}}\n  start: {start}\n");
-            let drawn = results(&text, metric, SORTED, DrawDefault::default());
-            assert_eq!(
-                drawn,
-                results(&text, metric, SHUFFLED, DrawDefault::default()),
-                "{text}"
-            );
+            let drawn = results(&text, metric, SORTED);
+            assert_eq!(drawn, results(&text, metric, SHUFFLED), "{text}");
             let unmoved: BTreeSet<&String> = drawn.iter().step_by(2).collect();
             assert!(unmoved.len() > 1, "{text}");
 
-            let stored = results(&text, metric, SORTED, DrawDefault::WholeSegments);
-            assert_ne!(
-                stored,
-                results(&text, metric, SHUFFLED, DrawDefault::WholeSegments),
-                "{text}"
-            );
             let fixed = format!("{text}redraw: false\n");
-            assert_eq!(
-                stored,
-                results(&fixed, metric, SORTED, DrawDefault::default()),
+            assert_ne!(
+                results(&fixed, metric, SORTED),
+                results(&fixed, metric, SHUFFLED),
                 "{text}"
             );
         }

@@ -6,6 +6,7 @@ use std::fmt::Write;
 
 use crate::plan::Claim;
 use crate::report::{JudgedClaim, Verdict, explain_assumptions};
+use crate::run::KnownErrors;
 
 /// First line of every generated page.
 pub const MARK: &str = "<!-- made by `longhaul claims` -->";
@@ -20,6 +21,7 @@ pub struct JudgedRun {
     pub claims: Vec<Claim>,
     /// One verdict per claim, in the same order as the claims.
     pub judged: Vec<JudgedClaim>,
+    pub errors: KnownErrors,
 }
 
 /// Sort key of a claim ID: its prefix, number and full text, so that `T9` sorts before `T10`.
@@ -69,6 +71,11 @@ pub fn page_with_intro(runs: &[JudgedRun], intro: &str) -> String {
     let mut text = format!("{MARK}\n# Claims of the papers\n\n");
     if !intro.trim().is_empty() {
         let _ = writeln!(text, "{}\n", intro.trim());
+    }
+    for run in runs {
+        if let Some(warning) = run.errors.warning(&format!("The run {}", cell(&run.name))) {
+            let _ = writeln!(text, "**Warning:** {warning}\n");
+        }
     }
     text.push_str(RULES);
     overview(&mut text, &papers);
@@ -292,6 +299,7 @@ mod tests {
         JudgedRun {
             name: name.to_owned(),
             file: file.map(str::to_owned),
+            errors: KnownErrors::default(),
             claims: claims
                 .iter()
                 .map(|(id, says, _)| Claim {

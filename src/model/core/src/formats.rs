@@ -26,7 +26,7 @@ pub const REPLAY_PLAN: &str = "longhaul/replay-plan/v1";
 /// Format of `run.json` in a `replay --measure` output directory.
 pub const REPLAY_RUN: &str = "longhaul/replay-run/v1";
 /// Format of an experiment's `plan.json`.
-pub const EXPERIMENT: &str = "longhaul/experiment/v1";
+pub const EXPERIMENT: &str = "longhaul/experiment/v2";
 /// Format of an experiment's `campaign.json`.
 pub const CAMPAIGN: &str = "longhaul/campaign/v1";
 /// Format of an experiment's `job/job.json`.

@@ -97,24 +97,13 @@ impl ServiceGraph {
 impl Application {
     /// Parses a service graph or a muBench work model. `file` is used in errors.
     pub fn parse(file: &str, bytes: &[u8]) -> Result<Self, GraphError> {
-        Self::parse_with_headers(file, bytes, HTTP_HEADER_BYTES)
-    }
-
-    /// Like [`Self::parse`], but the messages of calls without sizes have `header_bytes`.
-    pub fn parse_with_headers(
-        file: &str,
-        bytes: &[u8],
-        header_bytes: u64,
-    ) -> Result<Self, GraphError> {
         let with_file = |(location, message): (YamlLocation, String)| GraphError {
             file: file.to_owned(),
             location,
             message,
         };
         if mubench::recognises(bytes) {
-            return mubench::parse(bytes, header_bytes)
-                .map(Self::from)
-                .map_err(with_file);
+            return mubench::parse(bytes).map(Self::from).map_err(with_file);
         }
         if traces::recognises(bytes) {
             let message = "the file has traces; convert them with `longhaul import`";
@@ -130,13 +119,10 @@ impl Application {
             );
             return Err(with_file((version.spot, message)));
         }
-        Self::from_document(&document, header_bytes).map_err(with_file)
+        Self::from_document(&document).map_err(with_file)
     }
 
-    fn from_document(
-        document: &GraphDocument,
-        header_bytes: u64,
-    ) -> Result<Self, (YamlLocation, String)> {
+    fn from_document(document: &GraphDocument) -> Result<Self, (YamlLocation, String)> {
         let services = &document.services.value;
         if !(1..=MAX_SERVICES).contains(&services.len()) {
             return Err((
@@ -188,7 +174,7 @@ impl Application {
                     "the graph has no traffic between services; add `calls`, or `requests`";
                 return Err((document.services.spot, message.to_owned()));
             }
-            None => derive_edges(&requests, &weights, header_bytes),
+            None => derive_edges(&requests, &weights),
         };
         Ok(Self {
             graph: ServiceGraph {
@@ -234,11 +220,7 @@ fn edge(
 
 /// Returns the traffic of `weights` requests of each kind. Self-calls are omitted, since they do
 /// not use the network.
-pub(crate) fn derive_edges(
-    requests: &[RequestKind],
-    weights: &[u32],
-    header_bytes: u64,
-) -> Vec<Edge> {
+pub(crate) fn derive_edges(requests: &[RequestKind], weights: &[u32]) -> Vec<Edge> {
     let mut sums: BTreeMap<(usize, usize), CallTraffic> = BTreeMap::new();
     for (kind, weight) in requests.iter().zip(weights) {
         let weight = u64::from(*weight);
@@ -258,7 +240,7 @@ pub(crate) fn derive_edges(
         .filter(|((from, to), traffic)| from != to && traffic.calls > 0)
         .map(|((from, to), traffic)| {
             let (request, response) =
-                traffic.bytes(traffic.is_without_sizes().then_some(header_bytes));
+                traffic.bytes(traffic.is_without_sizes().then_some(HTTP_HEADER_BYTES));
             Edge {
                 from,
                 to,

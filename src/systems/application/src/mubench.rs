@@ -61,7 +61,7 @@ impl CalledServiceGroup {
     }
 }
 
-pub(super) fn parse(bytes: &[u8], header_bytes: u64) -> Result<ServiceGraph, LocatedError> {
+pub(super) fn parse(bytes: &[u8]) -> Result<ServiceGraph, LocatedError> {
     let model: OrderedMap<Located<ServiceModel>> =
         yaml::parse(bytes).map_err(|error| (error.spot, error.words))?;
     let model = &model.0;
@@ -89,7 +89,7 @@ pub(super) fn parse(bytes: &[u8], header_bytes: u64) -> Result<ServiceGraph, Loc
             memory: quantity(work.value.memory.as_ref(), &MEMORY)?,
         });
     }
-    let edges = reader.edges(header_bytes)?;
+    let edges = reader.edges()?;
     let requests = reader.requests(&services, &edges)?;
     Ok(ServiceGraph {
         services,
@@ -186,7 +186,7 @@ impl WorkModelReader<'_> {
 
     /// Returns the caller-to-callee edges, each with the average traffic caused by one request to
     /// the caller.
-    fn edges(&self, header_bytes: u64) -> Result<Vec<Edge>, LocatedError> {
+    fn edges(&self) -> Result<Vec<Edge>, LocatedError> {
         let mut sums: BTreeMap<(usize, usize), f64> = BTreeMap::new();
         for (from, model) in self.models.iter().enumerate() {
             for group in &model.value.external_services {
@@ -201,7 +201,7 @@ impl WorkModelReader<'_> {
             .filter(|((from, to), calls)| from != to && *calls > 0.0)
             .map(|((from, to), calls)| {
                 let sizes = match self.sizes[to] {
-                    0 => [header_bytes; 2],
+                    0 => [crate::HTTP_HEADER_BYTES; 2],
                     size => [0, u64::from(size)],
                 };
                 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]

@@ -145,7 +145,6 @@ pub struct DomainManager {
     next_probe: Moment,
     /// The time of each manager's last packet, or of this manager's start.
     last_heard: Vec<Moment>,
-    avoids_silent_domains: bool,
     /// For the designated first leader, the time of its next campaign and the time at which it
     /// stops trying.
     first_campaign: Option<(Moment, Moment)>,
@@ -212,7 +211,6 @@ impl DomainManager {
             round_trips: vec![RoundTripSamples::default(); domains],
             next_probe: now,
             last_heard: vec![now; domains],
-            avoids_silent_domains: true,
             first_campaign: (is_new && is_first)
                 .then_some((now + FIRST_ATTEMPT_DELAY, now + HEAD_START)),
             leader: None,

@@ -79,7 +79,6 @@ pub(super) fn managing(input: &ScenarioInput) -> Result<DomainsScenario, PlanBui
         seeds: document.seeds.as_ref().map(|at| at.value),
         disk: document.disk.map_or(Span::from_millis(1), |text| text.0),
         events,
-        has_revised_moves: input.has_revised_moves(),
     })
 }
 

@@ -49,8 +49,6 @@ pub struct DomainsScenario {
     pub events: Vec<(Moment, TimelineEvent)>,
     /// The limits on each topology; empty if there are none.
     pub(crate) limits: Vec<DomainLimits>,
-    /// False for a stored run whose managers move services into domains that are down.
-    pub(crate) has_revised_moves: bool,
 }
 
 impl DomainsScenario {

@@ -238,9 +238,6 @@ impl ManagerGroup for SimulatedGroup<'_> {
             };
             let mut manager = DomainManager::start(settings, &peer.disk, rng, self.now)?;
             manager.set_limits(self.plan.limits(self.trial));
-            if !self.plan.has_revised_moves {
-                manager.allow_silent_domains();
-            }
             peer.manager = Some(manager);
             peer.wake_at = None;
             self.record(node, LogEvent::Started);

@@ -1,7 +1,7 @@
 //! Builds [`PlacementScenario`] from its plan section and validates it against every topology.
 
 use crate::node_capacities::{capacities, slack};
-use longhaul_application::{Application, HTTP_HEADER_BYTES};
+use longhaul_application::Application;
 use longhaul_core::units::{Delay, Span};
 use longhaul_core::yaml::{Located, YamlLocation};
 use longhaul_experiment::plan::{
@@ -74,14 +74,8 @@ fn services(
     match value {
         ServicesDocument::Graph(path) => {
             let file = path.file_name().unwrap_or_default();
-            let header_bytes = if input.has_revised_placers() {
-                HTTP_HEADER_BYTES
-            } else {
-                0
-            };
             let name = path.display().to_string();
-            let application =
-                Application::parse_with_headers(&name, &input.read(path)?, header_bytes)?;
+            let application = Application::parse(&name, &input.read(path)?)?;
             if !application.pinned.is_empty() {
                 input.warn(&format!(
                     "{name}: a plan for placement also moves the pinned services ({}); use one for \

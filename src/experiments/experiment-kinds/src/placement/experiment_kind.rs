@@ -9,7 +9,7 @@ use super::build_scenario::placing;
 use super::metrics::{PROCESSOR_TIME, validity};
 use super::plan_schema::PlacementDocument;
 use super::scenario_description::words;
-use super::solve::{solve_in_order, solve_with};
+use super::solve::{solve, solve_with};
 use super::{
     ALIKE_METRICS, InitialPlacement, METRICS, PlacementScenario, ServiceSource, compare, figures,
 };
@@ -20,7 +20,9 @@ use longhaul_experiment::kind_traits::{
     Trial, TrialClock, TrialError, TrialRecord,
 };
 use longhaul_experiment::metric_validity::{MetricValidity, Occasions};
-use longhaul_experiment::plan::{PlanBuildError, PolicyDescriptor, ScenarioInput, Strategy};
+use longhaul_experiment::plan::{
+    NodeDraw, PlanBuildError, PolicyDescriptor, ScenarioInput, Strategy,
+};
 use longhaul_experiment::trial_outcome::MetricSpec;
 use longhaul_external_policies::PolicyConnection;
 use longhaul_external_policies::common_messages::parameters;
@@ -78,14 +80,11 @@ impl ExperimentKind for PlacementKind {
         let own: PlanSections = input.parse()?;
         input.undisturbed()?;
         let scenario = placing(&own.placement.value, input)?;
-        input.has_revised_placers();
         if scenario.start != InitialPlacement::Nowhere {
             input.warn_of_idle_placers();
         }
 
-        if input.draws_order() {
-            return Ok(Arc::new(ShuffledScenario(scenario)));
-        }
+        input.draws(NodeDraw::Order);
         Ok(Arc::new(scenario))
     }
 
@@ -135,7 +134,7 @@ impl Scenario for PlacementScenario {
     }
 
     fn simulate(&self, trial: &Trial, clock: TrialClock) -> Result<SimulationResult, String> {
-        self.solve_by_policy(trial, TrialOrder::Listed, clock)
+        self.solve_by_policy(trial, TrialOrder::new(trial), clock)
     }
 
     fn simulate_program(
@@ -144,49 +143,11 @@ impl Scenario for PlacementScenario {
         clock: TrialClock,
         connection: &mut dyn PolicyConnection,
     ) -> Option<Result<SimulationResult, TrialError>> {
-        Some(self.solve_by_program(trial, TrialOrder::Listed, clock, connection))
+        Some(self.solve_by_program(trial, TrialOrder::new(trial), clock, connection))
     }
 
     fn is_timed(&self, _: &Strategy) -> bool {
         true
-    }
-}
-
-/// A scenario whose repetitions may draw the order of services and nodes. [`PlacementScenario`] is
-/// a released type, so it cannot have a field for that.
-#[derive(Debug)]
-struct ShuffledScenario(PlacementScenario);
-
-impl Scenario for ShuffledScenario {
-    fn metrics(&self) -> &[MetricSpec] {
-        self.0.metrics()
-    }
-
-    fn words(&self) -> Vec<(String, String)> {
-        self.0.words()
-    }
-
-    fn facts(&self) -> ReportParameters {
-        self.0.facts()
-    }
-
-    fn simulate(&self, trial: &Trial, clock: TrialClock) -> Result<SimulationResult, String> {
-        self.0
-            .solve_by_policy(trial, TrialOrder::new(true, trial), clock)
-    }
-
-    fn simulate_program(
-        &self,
-        trial: &Trial,
-        clock: TrialClock,
-        connection: &mut dyn PolicyConnection,
-    ) -> Option<Result<SimulationResult, TrialError>> {
-        let order = TrialOrder::new(true, trial);
-        Some(self.0.solve_by_program(trial, order, clock, connection))
-    }
-
-    fn is_timed(&self, strategy: &Strategy) -> bool {
-        self.0.is_timed(strategy)
     }
 }
 
@@ -201,7 +162,7 @@ impl PlacementScenario {
         let policy = placement::find(policy)
             .ok_or_else(|| format!("`{policy}` is not a placement policy"))?;
         let outcome =
-            solve_in_order(self, policy, trial, order, clock).map_err(|error| error.to_string())?;
+            solve(self, policy, trial, order, clock).map_err(|error| error.to_string())?;
         Ok(SimulationResult { outcome, events: 0 })
     }
 

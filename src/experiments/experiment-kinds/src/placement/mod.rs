@@ -24,7 +24,6 @@ pub(crate) use experiment_kind::{KIND, program_seed};
 pub use longhaul_application::{GraphError, GraphService, ServiceGraph};
 pub use metrics::{ALIKE_METRICS, METRICS};
 pub use random_graph::RandomGraphSettings;
-pub use solve::solve;
 
 use longhaul_core::units::{Delay, Span};
 use longhaul_policies::placement::problem::Weights;

@@ -13,16 +13,7 @@ use super::problem::problem;
 use crate::drawn_order::TrialOrder;
 
 /// Runs a trial with its strategy's `policy`. Building the problem and evaluating are not timed.
-pub fn solve(
-    scenario: &PlacementScenario,
-    policy: &Policy,
-    trial: &Trial,
-    clock: TrialClock,
-) -> Result<TrialOutcome, ProblemError> {
-    solve_in_order(scenario, policy, trial, TrialOrder::Listed, clock)
-}
-
-pub(super) fn solve_in_order(
+pub(super) fn solve(
     scenario: &PlacementScenario,
     policy: &Policy,
     trial: &Trial,

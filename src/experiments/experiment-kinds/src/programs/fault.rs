@@ -181,7 +181,6 @@ impl Fault {
                 }
             }
             FaultEffect::Kill(program) => format!("kill {} on {on}", programs[*program].name),
-            // Released text: a run resumes only if these words equal those in its plan.json.
             FaultEffect::Pause(program) => format!("stop {} on {on}", programs[*program].name),
             FaultEffect::PowerLoss => format!("power loss on {on}"),
             FaultEffect::Skew(skew) => format!("clock skew of {skew} on {on}"),

@@ -12,7 +12,7 @@ use super::events::{ExpectedProgramState, TimelineEvent};
 use super::fault::{FaultEffect, FaultTarget};
 use super::random_faults::{FaultCandidates, ScheduledFault};
 use longhaul_core::units::{Moment, Span};
-use longhaul_experiment::plan::{DrawDefault, FixedFault, PlanError};
+use longhaul_experiment::plan::{FixedFault, PlanError};
 use longhaul_experiment::trials::Plan;
 
 const PLAN: &str = "\
@@ -112,20 +112,11 @@ fn has_masked_victim(faults: &[ScheduledFault]) -> bool {
 }
 
 #[test]
-fn only_stored_runs_draw_victims_that_are_down() {
-    let stored = Plan::load_drawing(
-        DrawDefault::WholeSegments,
-        Path::new("plan.yaml"),
-        &[],
-        |_| Ok(format!("{PLAN}faults: {ALL}\n").into_bytes()),
-    );
-    let before = draws(&stored.unwrap());
-    let after = draws(&load(&format!("faults: {ALL}")).unwrap());
-    assert_ne!(before, after);
-    assert!(after.concat().len() * 10 > before.concat().len() * 9);
-    for (old, new) in before.iter().zip(&after) {
-        assert!(!has_masked_victim(new), "{new:?}");
-        assert_eq!(has_masked_victim(old), old != new, "{old:?}");
+fn no_fault_hits_a_program_that_is_down() {
+    let drawn = draws(&load(&format!("faults: {ALL}")).unwrap());
+    assert!(drawn.concat().len() > 2 * drawn.len());
+    for faults in drawn {
+        assert!(!has_masked_victim(&faults), "{faults:?}");
     }
 }
 
@@ -164,31 +155,6 @@ fn drawn_faults_read_back_from_a_timeline() {
         "{kinds: partition, on: leader}",
         &PLAN.replace("on: [n1, n2, n3, n4], ", ""),
     );
-}
-
-#[test]
-fn runs_of_release_0_4_keep_their_faults() {
-    let run = longhaul_harness::fixtures::folder("0.4.0").join("search");
-    let default = longhaul_experiment::run::RunDirectory::draw_default(&run);
-    let plan = Plan::load_drawing(
-        default,
-        &run.join("plan.yaml"),
-        &["repetitions=5".parse().unwrap()],
-        |file| Ok(std::fs::read(file).unwrap()),
-    )
-    .unwrap();
-    let stored: longhaul_experiment::lab::fault_tables::SampledFaults =
-        serde_json::from_slice(&std::fs::read(run.join("failed/p0-t0-r4-s0/drawn.json")).unwrap())
-            .unwrap();
-    let drawn = draws(&plan)
-        .remove(4)
-        .into_iter()
-        .map(|ScheduledFault { at, lasts, fault }| FixedFault {
-            at,
-            lasts,
-            event: fault.to_event(&programs(&plan).start, &[]),
-        });
-    assert_eq!(drawn.collect::<Vec<_>>(), stored.faults);
 }
 
 fn read_back(faults: &str, head: &str) {

@@ -31,10 +31,7 @@ pub(super) struct FaultLimits {
     /// Maximum number of victims of one fault.
     pub(super) max_victims: usize,
     pub(super) may_overlap: bool,
-    /// `None` for the runs of 0.4.0, whose faults are all independent.
-    pub(super) mix: Option<FaultMix>,
-    /// False for the runs up to 0.5.0, whose faults may hit programs that are down.
-    pub(super) needs_running_victims: bool,
+    pub(super) mix: FaultMix,
     pub(super) max_skew: Span,
 }
 
@@ -136,15 +133,8 @@ impl FaultLimits {
         candidates: FaultCandidates,
         rng: &mut ChaCha8Rng,
     ) -> Vec<ScheduledFault> {
-        let faults = match self.mix {
-            Some(mix) => mix.draw(self, candidates, rng),
-            None => self.draw_independent(candidates, rng),
-        };
-        if self.needs_running_victims {
-            self.separate(faults, rng)
-        } else {
-            faults
-        }
+        let faults = self.mix.draw(self, candidates, rng);
+        self.separate(faults, rng)
     }
 
     fn draw_independent(
@@ -168,7 +158,7 @@ impl FaultLimits {
                 (start + index * slot, slot - 1)
             };
             let mut length = draw_length(rng, shortest, longest.min(room));
-            if self.mix.is_some_and(|mix| mix.may_add) {
+            if self.mix.may_add {
                 // Bursts need long faults to fall into. With a given count, they replace the
                 // shorter half anyway.
                 length = length.max(draw_length(rng, shortest, longest.min(room)));
@@ -279,7 +269,7 @@ impl FaultLimits {
             ));
         }
         parts.extend((!self.may_overlap).then(|| "one at a time".to_owned()));
-        parts.extend(self.mix.map(|mix| mix.words().to_owned()));
+        parts.push(self.mix.words().to_owned());
         parts.join("; ")
     }
 }

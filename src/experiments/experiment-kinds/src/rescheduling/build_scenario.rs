@@ -26,7 +26,7 @@ use crate::shared_plan_fields::{
 use crate::timeline::timeline;
 use longhaul_experiment::link_change_event::LinkChangeEvent;
 use longhaul_experiment::plan::{
-    LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, all, both, check_all,
+    LocatedPlanError, NodeDraw, PlanBuildError, PlanErrorKind, ScenarioInput, all, both, check_all,
     failure_of, out_of_range,
 };
 
@@ -212,12 +212,11 @@ fn without_events(
         ApplicationDocument::File(path) => path.file_name().unwrap_or_default(),
         ApplicationDocument::Inline(_) => OsStr::new("defined in the plan"),
     };
+    input.draws(NodeDraw::Order);
     Ok(ReschedulingScenario {
         layout: ServiceLayout::default(),
         load_test: LoadTest::default(),
-        draws_order: input.draws_order(),
-        has_revised_moves: input.has_revised_moves(),
-        has_revised_placers: input.has_revised_placers(),
+        is_in_cluster: false,
         duration,
         warm_up,
         file: file.to_string_lossy().into_owned(),

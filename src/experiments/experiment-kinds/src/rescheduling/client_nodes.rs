@@ -48,7 +48,7 @@ impl ReschedulingScenario {
             .requests
             .iter()
             .map(|kind| kind.calls[0].to);
-        self.has_revised_placers && entries.any(|entry| !self.pinned.contains(&entry))
+        !self.is_in_cluster && entries.any(|entry| !self.pinned.contains(&entry))
     }
 
     /// Returns the number under which the traffic of the clients on `node` is counted. These

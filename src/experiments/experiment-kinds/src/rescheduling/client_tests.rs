@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use longhaul_experiment::kind_traits::TrialClockReading;
-use longhaul_experiment::plan::{DrawDefault, PlanError};
+use longhaul_experiment::plan::PlanError;
 use longhaul_experiment::trials::Plan;
 
 const MATRIX: &str = ",eu,us,jp\neu,0,40,120\nus,40,0,70\njp,120,70,0\n";
@@ -15,12 +15,7 @@ services: [{name: web, cpu: 1, memory: 1}, {name: db, cpu: 1, memory: 1}]
 requests: {get: {to: web, time: 1ms, then: [{to: db, time: 2ms}]}}
 ";
 
-fn load(
-    policy: &str,
-    application: &str,
-    fields: &[&str],
-    draws: DrawDefault,
-) -> Result<Plan, PlanError> {
+fn load(policy: &str, application: &str, fields: &[&str]) -> Result<Plan, PlanError> {
     let text = format!(
         "apiVersion: longhaul/v1\nname: it\ntestbed: simulation\ntopologies: [{{matrix: m.csv}}]\n\
          strategies: [{{policy: {policy}}}]\nrescheduling:\n  application: app.yaml\n  \
@@ -29,7 +24,7 @@ fn load(
          trigger: {{every: 1s, window: 1s, target: 5ms, coolDown: 60s}}\n  {}\n",
         fields.join("\n  ")
     );
-    Plan::load_drawing(draws, Path::new("plan.yaml"), &[], |path: &Path| {
+    Plan::load_with(Path::new("plan.yaml"), &[], |path: &Path| {
         let content = match path.to_str() {
             Some("plan.yaml") => text.as_str(),
             Some("app.yaml") => application,
@@ -50,7 +45,7 @@ fn mean_of(plan: &Plan) -> f64 {
 
 #[track_caller]
 fn assert_mean(policy: &str, application: &str, fields: &[&str], expected_ms: f64) {
-    let mean = mean_of(&load(policy, application, fields, DrawDefault::default()).unwrap());
+    let mean = mean_of(&load(policy, application, fields).unwrap());
     assert!(
         (mean / expected_ms - 1.0).abs() < 0.05,
         "{fields:?}: {mean}"
@@ -82,9 +77,7 @@ fn weights_are_the_default_mix() {
 #[test]
 fn service_is_required_if_a_call_has_no_time() {
     let application = APPLICATION.replace(", time: 2ms", "");
-    let error = load("stay", &application, &[], DrawDefault::default())
-        .err()
-        .unwrap();
+    let error = load("stay", &application, &[]).err().unwrap();
     let message = error.to_string();
     assert!(
         message.contains("1 of the application's 2 calls have no `time`"),
@@ -113,13 +106,6 @@ fn policy_moves_services_to_the_clients() {
 }
 
 #[test]
-fn stored_run_keeps_its_clients_hidden() {
-    let fields = [IN_JAPAN, "clients: eu"];
-    let stored = load("search", APPLICATION, &fields, DrawDefault::EarlierPlacers).unwrap();
-    assert!(mean_of(&stored) > 240.0);
-}
-
-#[test]
 fn calls_go_to_the_nearest_replica_only_on_request() {
     let clients = "clients: [eu, jp]";
     assert_mean(
@@ -135,13 +121,7 @@ fn calls_go_to_the_nearest_replica_only_on_request() {
         3.0,
     );
 
-    let in_turn = load(
-        "stay",
-        APPLICATION,
-        &[COPIES, clients],
-        DrawDefault::default(),
-    )
-    .unwrap();
+    let in_turn = load("stay", APPLICATION, &[COPIES, clients]).unwrap();
     assert!(mean_of(&in_turn) > 100.0);
 }
 
@@ -153,9 +133,7 @@ fn invalid_clients_are_refused() {
         ("clients: {eu: 0}", "`clients`"),
         ("clients: []", "`clients`"),
     ] {
-        let error = load("stay", APPLICATION, &[clients], DrawDefault::default())
-            .err()
-            .unwrap();
+        let error = load("stay", APPLICATION, &[clients]).err().unwrap();
         assert!(error.to_string().contains(expected), "{error}");
     }
 }

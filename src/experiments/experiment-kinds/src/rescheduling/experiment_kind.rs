@@ -68,7 +68,6 @@ impl ExperimentKind for ReschedulingKind {
     }
 
     fn scenario(&self, input: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
-        input.has_revised_placers();
         input.warn_of_idle_placers();
         if cluster::has_manifests(input) {
             return Ok(Arc::new(cluster::ClusterScenario::read(input)?));

@@ -67,14 +67,9 @@ pub struct ReschedulingScenario {
     pub changes: Vec<(Moment, TimelineEvent)>,
     pub(crate) layout: ServiceLayout,
     pub(crate) load_test: LoadTest,
-    /// False for a stored run that keeps the listed order of services and nodes.
-    pub(crate) draws_order: bool,
-    /// False for a stored run whose labs ignore `start_time`, and whose policies do not see calls
-    /// without sizes.
-    pub(crate) has_revised_moves: bool,
-    /// False for a stored run whose trigger ignores timeouts and whose policies do not see the
-    /// clients, and in a cluster, where the controller decides.
-    pub(crate) has_revised_placers: bool,
+    /// True if the cluster's controller decides. Its trigger ignores timeouts, and its policies do
+    /// not see the clients.
+    pub(crate) is_in_cluster: bool,
     /// Times that calls take after their processing, without a core.
     pub(crate) call_times: CallTimes,
 }

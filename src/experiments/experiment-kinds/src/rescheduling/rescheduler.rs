@@ -48,7 +48,7 @@ impl<'a> ServicesAndNodes<'a> {
     pub(super) fn new(plan: &'a ReschedulingScenario, trial: &Trial<'a>) -> Self {
         let services = &plan.application.services;
         let nodes = trial.topology.matrix.names();
-        let order = TrialOrder::new(plan.draws_order, trial);
+        let order = TrialOrder::new(trial);
         Self {
             services,
             pinned: &plan.pinned,
@@ -102,8 +102,6 @@ pub(super) struct PlacementDecision {
 pub(super) struct Rescheduler {
     trigger_settings: TriggerSettings,
     trigger: Trigger,
-    /// The size with which a message counts if the calls between two services have no sizes.
-    header_bytes: u64,
     /// Counter snapshots within the sliding window, oldest first.
     counters: VecDeque<LoadCounters>,
 }
@@ -111,12 +109,7 @@ pub(super) struct Rescheduler {
 impl Rescheduler {
     pub(super) fn for_scenario(plan: &ReschedulingScenario) -> Self {
         let mut rescheduler = Self::new(plan.trigger);
-        if !plan.has_revised_moves {
-            rescheduler.header_bytes = 0;
-        }
-        if plan.has_revised_placers {
-            rescheduler.trigger = rescheduler.trigger.with_timeout(plan.timeout);
-        }
+        rescheduler.trigger = rescheduler.trigger.with_timeout(plan.timeout);
         rescheduler
     }
 
@@ -124,7 +117,6 @@ impl Rescheduler {
         Self {
             trigger_settings,
             trigger: Trigger::new(trigger_settings.rule),
-            header_bytes: HTTP_HEADER_BYTES,
             counters: VecDeque::from([LoadCounters::default()]),
         }
     }
@@ -207,7 +199,7 @@ impl Rescheduler {
         for (pair, total) in self.counters.back().iter().flat_map(|last| &last.traffic) {
             let message_bytes = match self.trigger_settings.traffic {
                 TrafficUnit::Calls => Some(KILOBYTE),
-                TrafficUnit::Bytes => total.is_without_sizes().then_some(self.header_bytes),
+                TrafficUnit::Bytes => total.is_without_sizes().then_some(HTTP_HEADER_BYTES),
             };
             let (received, sent) = self
                 .counters

@@ -71,10 +71,10 @@ impl ReschedulingScenario {
 
     pub(super) fn trigger_in_words(&self) -> String {
         let rule = &self.trigger.rule;
-        let timeouts = if self.has_revised_placers {
-            ", timeouts included,"
-        } else {
+        let timeouts = if self.is_in_cluster {
             ""
+        } else {
+            ", timeouts included,"
         };
         let errors = if rule.errors < 1.0 {
             format!(

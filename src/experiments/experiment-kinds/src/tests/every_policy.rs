@@ -4,7 +4,6 @@
 use std::path::Path;
 
 use longhaul_experiment::kind_traits::TrialClockReading;
-use longhaul_experiment::plan::DrawDefault;
 use longhaul_experiment::trial_outcome::TrialOutcome;
 use longhaul_experiment::trials::Plan;
 
@@ -81,7 +80,7 @@ chains:
   duration: 10s
 ";
 
-fn load(defaults: DrawDefault, strategy: &str, body: &str) -> Plan {
+fn load(strategy: &str, body: &str) -> Plan {
     let topologies = if body.starts_with("topologies") {
         ""
     } else {
@@ -99,7 +98,7 @@ fn load(defaults: DrawDefault, strategy: &str, body: &str) -> Plan {
         };
         Ok(content.as_bytes().to_vec())
     };
-    Plan::load_drawing(defaults, Path::new("plan.yaml"), &[], read).expect("a plan")
+    Plan::load_with(Path::new("plan.yaml"), &[], read).expect("a plan")
 }
 
 fn outcome(plan: &Plan) -> TrialOutcome {
@@ -112,11 +111,7 @@ fn outcome(plan: &Plan) -> TrialOutcome {
 }
 
 fn run(policy: &str, body: &str) -> TrialOutcome {
-    outcome(&load(
-        DrawDefault::default(),
-        &format!("{{policy: {policy}}}"),
-        body,
-    ))
+    outcome(&load(&format!("{{policy: {policy}}}"), body))
 }
 
 /// Returns whether a policy acts, and the cost of its result as a share of that of the start.
@@ -181,45 +176,27 @@ fn every_policy_acts_and_every_optimiser_beats_the_start() {
 
 #[test]
 fn anew_false_places_nothing_and_says_so() {
-    for (defaults, strategy, cause) in [
-        (
-            DrawDefault::default(),
-            "{policy: ilp, parameters: {anew: false}}",
-            "remove that",
-        ),
-        (
-            DrawDefault::EarlierPlacers,
-            "{policy: ilp}",
-            "the version that began this run",
-        ),
-    ] {
-        for body in [PLACEMENT, RESCHEDULING] {
-            let plan = load(defaults, strategy, body);
-            assert!(outcome(&plan).metrics["moves"] < 1.0);
-            let warnings: Vec<_> = plan.warnings().iter().collect();
-            let [warning] = &warnings[..] else {
-                panic!("{warnings:?}");
-            };
-            assert!(
-                warning.starts_with("ilp places nothing") && warning.contains(cause),
-                "{warning}"
-            );
-        }
+    for body in [PLACEMENT, RESCHEDULING] {
+        let plan = load("{policy: ilp, parameters: {anew: false}}", body);
+        assert!(outcome(&plan).metrics["moves"] < 1.0);
+        let warnings: Vec<_> = plan.warnings().iter().collect();
+        let [warning] = &warnings[..] else {
+            panic!("{warnings:?}");
+        };
+        assert!(
+            warning.starts_with("ilp places nothing") && warning.contains("remove that"),
+            "{warning}"
+        );
     }
 }
 
 #[test]
 fn requests_that_all_time_out_fire_the_trigger() {
     let body = format!("{RESCHEDULING}  timeout: 500ms\n");
-    let moves = [DrawDefault::default(), DrawDefault::EarlierPlacers]
-        .map(|defaults| outcome(&load(defaults, "{policy: pga}", &body)).metrics["moves"] > 0.0);
-    assert_eq!(moves, [true, false]);
+    assert!(run("pga", &body).metrics["moves"] > 0.0);
 }
 
 #[test]
-fn stored_placements_keep_their_free_calls() {
-    let is_free = [DrawDefault::default(), DrawDefault::EarlierMoves].map(|defaults| {
-        outcome(&load(defaults, "{policy: stay}", PLACEMENT)).metrics["cost"] <= 0.0
-    });
-    assert_eq!(is_free, [false, true]);
+fn calls_without_sizes_have_a_cost() {
+    assert!(run("stay", PLACEMENT).metrics["cost"] > 0.0);
 }

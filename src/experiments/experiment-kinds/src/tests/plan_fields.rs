@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use longhaul_experiment::kind_traits::TrialClockReading;
-use longhaul_experiment::plan::{DrawDefault, PlanOverride};
+use longhaul_experiment::plan::PlanOverride;
 use longhaul_experiment::trials::Plan;
 
 const HEAD: &str = "apiVersion: longhaul/v1\nname: it\nquestion: what\ntestbed: simulation\n\
@@ -32,10 +32,10 @@ const TWO: &str =
     "topologies=[{name: one, matrix: net.csv}, {name: far, matrix: net.csv, scale: 3}]";
 const LAB: &str = "testbed=lab";
 
-fn load_drawing(draws: DrawDefault, body: &str, settings: &[&str]) -> Result<Plan, String> {
+fn try_load(body: &str, settings: &[&str]) -> Result<Plan, String> {
     let text = format!("{HEAD}{body}");
     let overrides: Vec<PlanOverride> = settings.iter().map(|text| text.parse().unwrap()).collect();
-    Plan::load_drawing(draws, Path::new("plan.yaml"), &overrides, |path: &Path| {
+    Plan::load_with(Path::new("plan.yaml"), &overrides, |path: &Path| {
         let content = match path.to_str().unwrap() {
             "net.csv" => "from,n1,n2\nn1,0,50\nn2,50,0\n",
             "mobile.yaml" => {
@@ -52,7 +52,7 @@ fn load_drawing(draws: DrawDefault, body: &str, settings: &[&str]) -> Result<Pla
 }
 
 fn load(body: &str, settings: &[&str]) -> Plan {
-    load_drawing(DrawDefault::default(), body, settings).unwrap()
+    try_load(body, settings).unwrap()
 }
 
 fn remarks(plan: &Plan) -> String {
@@ -73,16 +73,13 @@ fn assert_medians(plan: &Plan, expected: &[f64]) {
 }
 
 #[test]
-fn matrix_events_are_scaled_except_in_earlier_runs() {
+fn matrix_events_are_scaled() {
     let settings = [
         TWO,
         "timeline=[{at: 0s, do: {matrix: net.csv}}]",
         "sweep=[{vary: topologies.*.add, over: [10ms]}]",
     ];
     assert_medians(&load(BALANCING, &settings), &[102.0, 302.0, 122.0, 322.0]);
-    let earlier = load_drawing(DrawDefault::WholeSegments, BALANCING, &settings).unwrap();
-    assert_medians(&earlier, &[102.0; 4]);
-    assert!(remarks(&earlier).contains("end at the first `matrix` event"));
 }
 
 #[test]
@@ -150,9 +147,7 @@ fn omitted_fields_are_added_and_mistakes_refused() {
             "remove one",
         ),
     ] {
-        let error = load_drawing(DrawDefault::default(), BALANCING, settings)
-            .map(drop)
-            .unwrap_err();
+        let error = try_load(BALANCING, settings).map(drop).unwrap_err();
         assert!(error.contains(message), "{error}");
     }
 }

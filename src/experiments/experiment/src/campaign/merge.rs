@@ -5,14 +5,13 @@ use std::path::{Path, PathBuf};
 
 use super::run_history;
 use crate::kind_traits::TrialRecord;
-use crate::plan::{DrawDefault, NodeDraws, TestbedKind, TrialId};
+use crate::plan::TrialId;
 use crate::plural::counted;
 use crate::run::{
-    DirectoryError, GuestKernel, InputDigests, PlanFileCopies, Provenance, ProvenanceMismatch,
-    RunDescription, RunDirectory, missing_trials,
+    DirectoryError, GuestKernel, InputDigests, KnownErrors, Provenance, ProvenanceMismatch, Rules,
+    RunDescription, RunDirectory, migrate, missing_trials,
 };
-use crate::trials::{CampaignMetadata, Plan};
-use longhaul_core::random::fnv1a;
+use crate::trials::CampaignMetadata;
 use longhaul_core::sanitize::shown_path;
 
 #[derive(Debug, thiserror::Error)]
@@ -23,8 +22,12 @@ pub enum MergeError {
     OtherPlan(PathBuf, PathBuf),
     #[error("{} ran with {} than {}; leave one of them out", shown_path(.0), .2, shown_path(.1))]
     OtherProvenance(PathBuf, PathBuf, Box<ProvenanceMismatch>),
-    #[error("{} and {} were begun by versions of longhaul that run this plan differently (`draws` in plan.json); leave one of them out, and complete the other with --resume", shown_path(.0), shown_path(.1))]
-    OtherDraws(PathBuf, PathBuf),
+    #[error("{} ran by rules that {} has corrected ({errors}); leave it out, and complete the other run with --resume", shown_path(.earlier), shown_path(.later))]
+    OtherRules {
+        earlier: PathBuf,
+        later: PathBuf,
+        errors: KnownErrors,
+    },
     #[error(transparent)]
     Directory(#[from] DirectoryError),
     #[error(transparent)]
@@ -66,37 +69,7 @@ impl SourceRun {
 
     /// Returns outlines of both runs whose digests are comparable, or `None` if there are none.
     pub(super) fn outlines(&self, other: &Self) -> Option<[CampaignMetadata; 2]> {
-        let stored = [self, other].map(|run| run.directory.metadata().clone());
-        if stored.iter().all(|metadata| !metadata.digests.is_empty()) {
-            return Some(stored);
-        }
-        // Runs of earlier versions have no digests. With the same plan they may differ in files,
-        // since those versions also copied unrelated ones.
-        let is_same = self.directory.text("plan.yaml").ok()?
-            == other.directory.text("plan.yaml").ok()?
-            && self.description.settings == other.description.settings
-            && self.description.goes_on(&other.description, true);
-        if !is_same && !PlanFileCopies::agree(&self.path(), &other.path()).ok()? {
-            return None;
-        }
-        Some([self.derived_outline()?, other.derived_outline()?])
-    }
-
-    /// Derives digests from the plan's text and the delays, which every version has stored.
-    fn derived_outline(&self) -> Option<CampaignMetadata> {
-        let plan = Plan {
-            text: self.directory.text("plan.yaml").ok()?,
-            settings: self.description.settings.clone(),
-            ..Plan::default()
-        };
-        let mut metadata = CampaignMetadata::new(&plan, &BTreeMap::new());
-        for (digest, point) in metadata.digests.iter_mut().zip(&self.description.points) {
-            for topology in &point.topologies {
-                let matrix = self.directory.text(&topology.file).ok()?;
-                *digest = fnv1a(digest.bytes().chain(matrix.bytes())).to_string();
-            }
-        }
-        Some(metadata)
+        migrate::comparable_outlines([self, other].map(|run| (&run.directory, &run.description)))
     }
 }
 
@@ -112,6 +85,7 @@ pub fn merge(sources: &[PathBuf], output: &Path) -> Result<MergeSummary, MergeEr
         .chain(sources.iter().map(PathBuf::as_path))
         .map(SourceRun::open)
         .collect::<Result<Vec<_>, _>>()?;
+    check_rules(&runs)?;
     // For a new output folder, use the largest plan, or the first of them if there is a tie.
     let largest = runs
         .iter()
@@ -125,12 +99,6 @@ pub fn merge(sources: &[PathBuf], output: &Path) -> Result<MergeSummary, MergeEr
                 .ok_or_else(|| MergeError::OtherPlan(run.path(), whole.path()))
         })
         .collect::<Result<Vec<_>, _>>()?;
-    if let Some(run) = runs
-        .iter()
-        .find(|run| draws_differ(&run.description, &whole.description))
-    {
-        return Err(MergeError::OtherDraws(run.path(), whole.path()));
-    }
     check_provenance(&runs)?;
     let notes = check_trials(&runs, &points)?;
 
@@ -166,25 +134,27 @@ pub fn merge(sources: &[PathBuf], output: &Path) -> Result<MergeSummary, MergeEr
     Ok(MergeSummary { missing, notes })
 }
 
-/// Returns `true` if two runs of a plan have different defaults, which may affect its trials.
-fn draws_differ(one: &RunDescription, other: &RunDescription) -> bool {
-    let draws = [one, other].map(|run| run.draws.as_ref());
-    let [first, second] = draws.map(DrawDefault::from_draws);
-    let orders = draws.map(|draws| draws.is_some_and(NodeDraws::vary_order));
-    let victims = draws.map(|draws| draws.and_then(|draws| draws.victims));
-    let moves = draws.map(|draws| {
-        draws.map_or((false, false), |draws| {
-            (draws.revised_moves, draws.revised_placers)
-        })
-    });
-    let has_packets = !TestbedKind::named(&one.testbed).is_some_and(TestbedKind::is_simulated);
-    let has_matrix_events = one.points.iter().any(|point| !point.later.is_empty());
-    // The digests already cover the draws of nodes.
-    orders[0] != orders[1]
-        || victims[0] != victims[1]
-        || moves[0] != moves[1]
-        || (has_packets && first.is_per_packet() != second.is_per_packet())
-        || (has_matrix_events && first.scales_events() != second.scales_events())
+/// Fails if a run has an error that the rules of another one have corrected.
+fn check_rules(runs: &[SourceRun]) -> Result<(), MergeError> {
+    let Some(latest) = runs.iter().max_by_key(|run| run.description.rules) else {
+        return Ok(());
+    };
+    let rules = latest.description.rules;
+    if rules > Rules::CURRENT {
+        return Err(DirectoryError::Newer(latest.path()).into());
+    }
+    for run in runs {
+        let errors = run.directory.known_errors(&run.description);
+        let errors = errors.corrected_in(rules);
+        if !errors.is_empty() {
+            return Err(MergeError::OtherRules {
+                earlier: run.path(),
+                later: latest.path(),
+                errors,
+            });
+        }
+    }
+    Ok(())
 }
 
 /// Checks the digests of all trials. Returns notes if copies of the same trial differ.
@@ -248,30 +218,4 @@ fn check_provenance(runs: &[SourceRun]) -> Result<(), MergeError> {
         earlier.push((run, own));
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn run(testbed: &str, per_packet: bool) -> RunDescription {
-        RunDescription {
-            testbed: testbed.to_owned(),
-            draws: Some(NodeDraws {
-                per_packet,
-                ..NodeDraws::default()
-            }),
-            ..RunDescription::default()
-        }
-    }
-
-    #[test]
-    fn loss_of_packets_and_of_segments_is_not_mixed() {
-        assert!(draws_differ(&run("lab", true), &run("lab", false)));
-        assert!(!draws_differ(&run("lab", false), &run("lab", false)));
-        assert!(!draws_differ(
-            &run("simulation", true),
-            &run("simulation", false)
-        ));
-    }
 }

@@ -5,7 +5,6 @@ use std::path::Path;
 
 use super::runner::ExecuteError;
 use crate::kind_traits::Trial;
-use crate::plan::DrawDefault;
 use crate::plan::document::PlanValueOverrides;
 use crate::result_table::ResultTable;
 use crate::trial_outcome::TrialOutcome;
@@ -30,7 +29,6 @@ impl Plan {
         let overrides = PlanValueOverrides {
             seed: Some(trial.streams.seed() >> 1),
             redraw: Some(false),
-            draws: DrawDefault::from_draws(self.draws.as_ref()),
             ..PlanValueOverrides::default()
         };
         let read = |file: &Path| match self.files.get(file) {

@@ -15,7 +15,6 @@ use crate::lab::lab_trial::LabTrial;
 use crate::lab::packet_and_log_recorder::TrialRecorder;
 use crate::lab::testbed_setup::PreparedTestbed;
 use crate::lab::{InterruptedError, KEPT, RemoteConnector};
-use crate::plan::DrawDefault;
 use crate::program_failure::ProgramFailure;
 use crate::run::{NetworkConsistencyCheck, PlanFileCopies, RunDirectory, TrialNetworkSettings};
 use crate::time_scale::TimeScale;
@@ -41,7 +40,6 @@ pub type ProgressCallback = Box<dyn Fn(&str) + Send + Sync>;
 pub struct LabExecutor {
     /// The plan, if its trials draw their own links.
     redrawing: Option<Plan>,
-    draws: DrawDefault,
     scale: TimeScale,
     /// True if each trial is also simulated, so that lab and simulation can be compared.
     simulates: bool,
@@ -74,7 +72,6 @@ impl LabExecutor {
     ) -> Self {
         Self {
             redrawing: plan.has_redrawn_links().then(|| plan.clone()),
-            draws: DrawDefault::from_draws(plan.draws.as_ref()),
             scale: plan.time_scale,
             simulates: !plan.cross_check.is_empty(),
             directory: directory.clone(),
@@ -217,7 +214,7 @@ impl LabExecutor {
             kept
         } else {
             PreparedTestbed::build(
-                (key, backend, self.draws),
+                (key, backend),
                 &network,
                 self.remote.as_ref(),
                 self.scale,

@@ -29,7 +29,7 @@ pub struct TrialRecord {
     /// Hash of the files that make up the strategy's external program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<String>,
-    /// The digest of the trial's inputs. Earlier versions wrote none.
+    /// The digest of the trial's inputs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
 }

@@ -9,7 +9,6 @@ use anyhow::Context;
 use super::desired_network::DesiredNetwork;
 use super::node_backends::NodeBackends;
 use super::testbed_health::EmulationCounters;
-use crate::plan::DrawDefault;
 use crate::time_scale::TimeScale;
 use longhaul_agent::awake::AwakeGuard;
 use longhaul_agent::entry_points::lab_environment;
@@ -72,7 +71,6 @@ pub(crate) struct PreparedTestbed {
     pub(crate) initial_backends: NodeBackends,
     /// The choice of backend for each node.
     backends: Vec<BackendChoice>,
-    draws: DrawDefault,
     /// A caveat for all trials, if the measured delays are not as intended.
     caveat: Option<String>,
     /// True if links have rates that their paths do not share.
@@ -94,7 +92,6 @@ impl PreparedTestbed {
             backends: vec![BackendChoice::Auto; testbed.nodes().len()],
             testbed,
             launcher,
-            draws: DrawDefault::default(),
             caveat: None,
             is_unshared: false,
             trial_caveats: BTreeSet::new(),
@@ -107,7 +104,7 @@ impl PreparedTestbed {
     /// state `network`. `write_file` receives the name and text of each measured matrix, whose
     /// delays are in plan time.
     pub(crate) fn build(
-        (key, backend, draws): (LabKey, BackendChoice, DrawDefault),
+        (key, backend): (LabKey, BackendChoice),
         network: &DesiredNetwork,
         remote: Option<&RemoteConnector>,
         scale: TimeScale,
@@ -123,7 +120,6 @@ impl PreparedTestbed {
             None => start_lab(&intended)?,
         };
         let mut setup = Self::new(key, nodes);
-        setup.draws = draws;
         let intended = setup.adapted(intended.clone());
         setup.is_unshared = intended.unshared_note().is_some();
         setup.backends.fill(backend);
@@ -145,13 +141,9 @@ impl PreparedTestbed {
     }
 
     /// Gives each path the rates of its links for itself, unless the testbed can share them.
-    /// The run of an earlier version keeps that version's loss.
     fn adapted(&self, mut intended: IntendedNetwork) -> IntendedNetwork {
         if self.testbed.shared_links().is_none() {
             intended = intended.unshared();
-        }
-        if !self.draws.is_per_packet() {
-            intended.default_to_whole_segments();
         }
         intended
     }

@@ -8,7 +8,6 @@ use serde::de::{MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::claim_document::ClaimDocument;
-use super::node_draws::DrawDefault;
 use super::value_conversion::plain_text;
 use longhaul_core::units::{Delay, Probability, Rtt, Span};
 use longhaul_core::yaml::{FromStrValue, Located, OrderedMap, YamlLocation};
@@ -82,8 +81,6 @@ pub(crate) struct PlanDocument {
     pub(crate) trial: Option<Located<String>>,
     /// False if all repetitions get the same random nodes.
     pub(crate) redraw: Option<Located<bool>>,
-    #[serde(skip)]
-    pub(crate) draws: DrawDefault,
     /// Plan seconds per testbed second, for testbeds that have their own clock.
     pub(crate) time_scale: Option<Located<f64>>,
     /// TCP settings of all topologies, which override those of their impairment files.
@@ -140,7 +137,6 @@ pub(crate) struct PlanValueOverrides {
     pub(crate) seed: Option<u64>,
     pub(crate) repetitions: Option<u32>,
     pub(crate) redraw: Option<bool>,
-    pub(crate) draws: DrawDefault,
 }
 
 impl PlanDocument {
@@ -149,23 +145,11 @@ impl PlanDocument {
     }
 
     pub(crate) fn redraws(&self) -> bool {
-        let default = self.draws != DrawDefault::Once;
-        self.redraw.as_ref().map_or(default, |at| at.value)
-    }
-
-    /// Returns `true` if nodes are drawn as up to 0.4.0, where `redraw: true` affected only links,
-    /// and existed only in virtual time.
-    pub(crate) fn has_released_draws(&self) -> bool {
-        let is_virtual = self
-            .testbed
-            .as_ref()
-            .is_some_and(|at| at.value == "virtual");
-        self.draws == DrawDefault::Once && (is_virtual || !self.redraws())
+        self.redraw.as_ref().is_none_or(|at| at.value)
     }
 
     pub(crate) fn apply(&mut self, overrides: PlanValueOverrides) {
         let location = YamlLocation::File;
-        self.draws = overrides.draws;
         if let Some(value) = overrides.redraw {
             self.redraw = Some(Located {
                 value,

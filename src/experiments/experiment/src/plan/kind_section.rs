@@ -1,6 +1,6 @@
 //! [`ScenarioInput`]: the view of a plan from which an experiment kind builds its scenario.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -12,7 +12,7 @@ use super::delay_adjustments::adjusted;
 use super::document::{FIELDS, PlanDocument, REQUIRED, TIMELINE};
 use super::error::{LocatedPlanError, PlanBuildError, PlanErrorKind, joined};
 use super::file_reader::PlanFileReader;
-use super::node_draws::{DrawDefault, NodeDraw};
+use super::node_draws::NodeDraw;
 use super::topology::{Simulator, Topology};
 use super::traced_application;
 use crate::folder_listing;
@@ -24,7 +24,7 @@ use longhaul_network::intended::PathRule;
 use longhaul_policies::parameters::Value;
 
 /// The parameter with which a placer also places the running services.
-pub(crate) const ANEW: &str = "anew";
+const ANEW: &str = "anew";
 
 /// The input from which an experiment kind builds its scenario.
 #[derive(Clone, Copy)]
@@ -39,13 +39,8 @@ pub struct ScenarioInput<'a> {
     pub(crate) seed: u64,
     /// True if trials draw other nodes for `between: random` than this copy of the plan.
     pub(crate) redraws: bool,
-    /// False for the runs of 0.4.0 and earlier, whose seeds keep their faults.
-    pub mixes_faults: bool,
-    pub(crate) draw_default: DrawDefault,
     pub(crate) drawn: &'a RefCell<BTreeSet<NodeDraw>>,
     pub(crate) warnings: &'a RefCell<BTreeSet<String>>,
-    pub(crate) has_revised_moves: &'a Cell<bool>,
-    pub(crate) has_revised_placers: &'a Cell<bool>,
     pub(crate) strategies: &'a [Option<Strategy>],
     pub(crate) event_labels: &'a RefCell<Vec<(Moment, String)>>,
     /// The simulator, if trials are simulated, possibly in addition to a testbed.
@@ -58,59 +53,14 @@ impl ScenarioInput<'_> {
         self.drawn.borrow_mut().insert(what);
     }
 
-    /// Declares that trials depend on the order of services and nodes. Returns `false` for a stored
-    /// run that must keep the listed order.
-    pub fn draws_order(&self) -> bool {
-        let may_draw = self.draw_default.includes_order();
-        if may_draw {
-            self.draws(NodeDraw::Order);
-        }
-        may_draw
-    }
-
-    /// Declares that trials draw programs to take down. Returns `false` for a stored run that must
-    /// keep the victims that are down already.
-    pub fn draws_running_victims(&self) -> bool {
-        let may_draw = self.draw_default.has_revised_moves();
-        if may_draw {
-            self.draws(NodeDraw::Victims);
-        }
-        may_draw
-    }
-
-    /// Declares that trials move services. Returns `false` for a stored run that must keep the
-    /// rules of 0.6.0: labs ignore `startTime`, calls without sizes are no traffic, and managers
-    /// move services into domains that are down.
-    pub fn has_revised_moves(&self) -> bool {
-        self.has_revised_moves
-            .set(self.draw_default.has_revised_moves());
-        self.has_revised_moves.get()
-    }
-
-    /// Declares that trials run placers. Returns `false` for a stored run that must keep the rules
-    /// of 0.7.0: `anew` is false by default, calls without sizes cost nothing in a placement, the
-    /// trigger ignores timeouts, and policies do not see the clients.
-    pub fn has_revised_placers(&self) -> bool {
-        self.has_revised_placers
-            .set(self.draw_default.has_revised_placers());
-        self.has_revised_placers.get()
-    }
-
     /// Warns of each strategy that places only new services, in a scenario that has none.
     pub fn warn_of_idle_placers(&self) {
-        let (cause, remedy) = if self.draw_default.has_revised_placers() {
-            ("", "remove that parameter")
-        } else {
-            (
-                ", the default of the version that began this run",
-                "run the original plan",
-            )
-        };
         for strategy in self.strategies.iter().flatten() {
             let mut parameters = strategy.parameters.iter();
             if parameters.any(|parameter| parameter == (ANEW, Value::Flag(false))) {
                 self.warn(&format!(
-                    "{} places nothing, as no service is new and `{ANEW}` is false{cause}; {remedy}",
+                    "{} places nothing, as no service is new and `{ANEW}` is false; remove that \
+                     parameter",
                     excerpt(&strategy.name)
                 ));
             }
@@ -137,15 +87,6 @@ impl ScenarioInput<'_> {
         let mut all = Vec::new();
         for topology in self.document.topologies.iter().flat_map(|at| &at.value) {
             all.push(adjusted(topology, matrix.clone())?);
-        }
-        if !self.document.draws.scales_events()
-            && all.iter().any(|own| own.delays() != matrix.delays())
-        {
-            self.warn(
-                "`scale` and `add` end at the first `matrix` event, as in the version that began \
-                 this run; run the original plan to apply them throughout",
-            );
-            all.fill(matrix.clone());
         }
         Ok(all)
     }

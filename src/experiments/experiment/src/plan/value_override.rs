@@ -90,10 +90,8 @@ impl fmt::Display for PlanOverride {
 
 /// Converts the settings to [`PlanValueOverrides`] if all of them can be applied without rewriting
 /// the plan's text. Rewriting could reformat numbers.
-pub(crate) fn as_overrides(
-    plan_overrides: &[PlanOverride],
-    mut overrides: PlanValueOverrides,
-) -> Option<PlanValueOverrides> {
+pub(crate) fn as_overrides(plan_overrides: &[PlanOverride]) -> Option<PlanValueOverrides> {
+    let mut overrides = PlanValueOverrides::default();
     for PlanOverride { path, value } in plan_overrides {
         match path.as_str() {
             "seed" => overrides.seed = Some(value.as_u64()?),

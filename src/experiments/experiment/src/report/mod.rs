@@ -73,7 +73,7 @@ use self::page_builder::PageInput;
 use super::metric_validity::Requirement;
 use super::result_table::ResultTable;
 use super::run::{
-    DirectoryError, RunDescription, RunDirectory, UnusableFolderReason, missing_trials,
+    DirectoryError, RunDescription, RunDirectory, UnusableFolderReason, migrate, missing_trials,
     with_other_program, write_atomic,
 };
 use crate::kind_traits::{TrialRecord, TrialTables};
@@ -158,7 +158,7 @@ fn results<'a>(
     if let Some((record, reason)) = foreign
         .into_iter()
         .find_map(|(record, reason)| Some((record?, reason)))
-        .filter(|_| !directory.metadata().digests.is_empty())
+        .filter(|_| migrate::can_check_trials(directory.metadata()))
     {
         return Err(reason
             .at(&directory.path().join("trials").join(&record.id))
@@ -205,10 +205,14 @@ pub fn make(directory: &RunDirectory, description: &RunDescription) -> Result<Re
     let mut summary = terminal_summary::summary(&results, &judged);
     let failures = FailureSummary::read(directory, &results);
     let mut notices = Vec::new();
+    if let Some(warning) = directory.known_errors(description).warning("this run") {
+        summary.add_warning(&warning);
+        notices.push(capital(&warning));
+    }
     if failures.matter(&results) {
         page.sections.insert(0, failures.section());
         summary.add_failures(&failures.lines());
-        notices = failures.headlines();
+        notices.extend(failures.headlines());
     }
     if let Some(note) = main_figure::missing_note(&page, &results) {
         summary.add_note(&note);

@@ -18,9 +18,8 @@ use std::path::Path;
 use self::outcome::ComparisonKey;
 use super::results::RunResults;
 use super::{ReportError, TrialCounts, results};
-use crate::plan::NodeDraws;
 use crate::run::{MetricDescription, RunDescription, RunDirectory};
-use longhaul_core::sanitize::excerpt;
+use longhaul_core::sanitize::{excerpt, shown_path};
 use longhaul_report::statistics::{DistributionAssumption, MIN_TOPOLOGIES, TrialValues};
 
 /// Compares two runs on `metrics`, which default to all metrics of the earlier run.
@@ -31,13 +30,20 @@ pub fn compare(
     tolerance: Option<&RegressionTolerance>,
     assume: Option<DistributionAssumption>,
 ) -> Result<RunComparison, ComparisonError> {
-    let earlier = RunDirectory::existing(before).map_err(ReportError::from)?;
-    let later = RunDirectory::existing(after).map_err(ReportError::from)?;
+    let earlier = RunDirectory::for_reading(before).map_err(ReportError::from)?;
+    let later = RunDirectory::for_reading(after).map_err(ReportError::from)?;
     let runs = [
         results(&earlier.0, &earlier.1, None)?,
         results(&later.0, &later.1, None)?,
     ];
-    let comparison = compare_results(&runs, metrics, tolerance, assume)?;
+    let mut comparison = compare_results(&runs, metrics, tolerance, assume)?;
+    for (path, (run, description)) in [(before, &earlier), (after, &later)] {
+        let errors = run.known_errors(description);
+        comparison
+            .warnings
+            .extend(errors.warning(&shown_path(path)));
+    }
+    comparison.warnings.dedup();
     if comparison.rows.is_empty() {
         return Err(ComparisonError::Disjoint(
             before.to_path_buf(),
@@ -135,7 +141,11 @@ pub(super) fn compare_results(
             .iter()
             .map(|assumption| format!("assumes {}: {}", assumption.name(), assumption.meaning())),
     );
-    Ok(RunComparison { rows, notes })
+    Ok(RunComparison {
+        rows,
+        notes,
+        warnings: Vec::new(),
+    })
 }
 
 /// Returns the cases in which the later run has replayed the earlier one, judged by any metric.
@@ -159,9 +169,9 @@ fn discount_draws(runs: &[RunResults; 2], rows: &mut [MetricComparison]) -> Opti
     let [old, new] = runs.each_ref().map(|run| run.description);
     let is_fixed = [old, new].map(RunDescription::has_fixed_nodes);
     let has_other_seed = old.seed != new.seed;
-    let varies = |run: &RunDescription| run.draws.as_ref().is_some_and(NodeDraws::vary);
+    let varies = |run: &RunDescription| run.draws.vary();
     let has_other_draw = is_fixed.contains(&true) && (has_other_seed || varies(old) || varies(new));
-    let is_shuffled = [old, new].map(|run| run.draws.as_ref().is_some_and(NodeDraws::vary_order));
+    let is_shuffled = [old, new].map(|run| run.draws.vary_order());
     // More topologies do not average over the order of services.
     let has_other_order = is_shuffled[0] != is_shuffled[1];
     if !has_other_order && (!has_other_draw || old.points[0].topologies.len() >= MIN_TOPOLOGIES) {

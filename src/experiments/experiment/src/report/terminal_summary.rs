@@ -60,6 +60,12 @@ impl TerminalSummary {
         self.brief.push(Message::note(OneLine(note)));
     }
 
+    pub(super) fn add_warning(&mut self, warning: &str) {
+        // Writing to a string cannot fail.
+        let _ = writeln!(self.after, "warning: {warning}");
+        self.brief.push(Message::warning(warning));
+    }
+
     pub(super) fn remove_note(&mut self, note: &str) {
         self.after = self
             .after

@@ -3,7 +3,6 @@
 use serde::{Deserialize, Serialize};
 
 use super::description::{later_file, matrix_file};
-use crate::plan::DrawDefault;
 use crate::result_table::{ResultTable, TableRow};
 use crate::trials::Plan;
 use longhaul_formats::csv::{CsvOptions, to_csv};
@@ -11,7 +10,6 @@ use longhaul_network::intended::IntendedNetwork;
 
 /// Returns the name and content of each delay and impairment file.
 pub(super) fn matrices(plan: &Plan) -> Vec<(String, String)> {
-    let draws = DrawDefault::from_draws(plan.draws.as_ref());
     let mut files = Vec::new();
     for (number, point) in plan.points.iter().enumerate() {
         for (index, topology) in point.topologies.iter().enumerate() {
@@ -23,7 +21,7 @@ pub(super) fn matrices(plan: &Plan) -> Vec<(String, String)> {
                     || intended.mtu().is_some())
             {
                 let file = format!("impairments/p{number}-t{index}.csv");
-                files.push((file, impairments(intended, draws).to_csv()));
+                files.push((file, impairments(intended).to_csv()));
             }
         }
     }
@@ -54,16 +52,11 @@ impl TableRow for ImpairedPath {
     const TABLE: &'static str = "impairments";
 }
 
-fn impairments(intended: &IntendedNetwork, draws: DrawDefault) -> ResultTable {
+fn impairments(intended: &IntendedNetwork) -> ResultTable {
     let names = intended.matrix().names();
-    ResultTable::from_rows(intended.matrix().paths().map(|(from, to)| {
-        let mut impairment = intended.impairment(from, to);
-        // A resumed run must get the same file, and earlier versions did not list this option.
-        impairment.whole_segments &= draws.is_per_packet();
-        ImpairedPath {
-            from: names[from].to_string(),
-            to: names[to].to_string(),
-            impairment: impairment.to_string(),
-        }
+    ResultTable::from_rows(intended.matrix().paths().map(|(from, to)| ImpairedPath {
+        from: names[from].to_string(),
+        to: names[to].to_string(),
+        impairment: intended.impairment(from, to).to_string(),
     }))
 }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::rules::Rules;
 use crate::kind_traits::{PointDescription, StrategyDescription, SweepPoint, TopologyDescription};
 use crate::plan::{Claim, CrossCheckBound, NodeDraws, TestbedOptions, TrialId};
 use crate::trial_outcome::{MetricDirection, MetricUnit};
@@ -16,6 +17,8 @@ use longhaul_network::intended::IntendedNetwork;
 pub struct RunDescription {
     /// The version of longhaul that resolved the plan.
     pub version: String,
+    /// The rules by which the trials have run.
+    pub rules: Rules,
     pub name: String,
     pub question: String,
     /// Name of the testbed, such as `simulation` or `lab`.
@@ -34,9 +37,7 @@ pub struct RunDescription {
     /// Plan values that this run overrides, as `(path, value)` pairs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<(String, String)>,
-    /// `None` if nodes are drawn as up to 0.4.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) draws: Option<NodeDraws>,
+    pub(crate) draws: NodeDraws,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +62,7 @@ impl RunDescription {
             });
         Self {
             version: version.to_owned(),
+            rules: Rules::CURRENT,
             name: plan.name.clone(),
             question: plan.question.clone(),
             testbed: plan.testbed.labels().name.to_owned(),
@@ -85,26 +87,12 @@ impl RunDescription {
 
     /// Returns `true` if nodes are drawn at random, but only once for all repetitions.
     pub(crate) fn has_fixed_nodes(&self) -> bool {
-        /// The phrases in which versions up to 0.4.0 described such a draw.
-        const RELEASED: [&str; 3] = [
-            "from a random node",
-            "random nodes join",
-            "random nodes leave",
-        ];
-        if let Some(draws) = &self.draws {
-            return !draws.redraw && !draws.drawn.is_empty();
-        }
-        let mut settings = self.points.iter().flat_map(|point| &point.setting);
-        settings.any(|(_, text)| RELEASED.iter().any(|phrase| text.contains(phrase)))
+        !self.draws.redraw && self.draws.has_nodes()
     }
 
     /// Returns `true` if all repetitions share their random nodes or their order of services.
     pub(crate) fn has_fixed_draws(&self) -> bool {
-        self.has_fixed_nodes()
-            || self
-                .draws
-                .as_ref()
-                .is_some_and(|draws| draws.order && !draws.redraw)
+        !self.draws.redraw && !self.draws.is_empty()
     }
 
     /// Returns the number of planned trials.
@@ -146,8 +134,9 @@ impl RunDescription {
 
     /// Returns `true` if this plan's trials can be added to the existing run described by `kept`.
     ///
-    /// The longhaul version is ignored. If `same_text` is set, differences that another version may
-    /// cause are also allowed: reworded descriptions, and additional parameters and metrics.
+    /// The longhaul version and the rules are ignored. If `same_text` is set, differences that
+    /// another version may cause are also allowed: reworded descriptions, and additional parameters
+    /// and metrics.
     pub fn goes_on(&self, kept: &Self, same_text: bool) -> bool {
         // Round-trip through JSON like `kept`, since that can change the last digit of numbers.
         let Ok(mut own) = longhaul_core::json::from_str::<Self>(&self.to_json()) else {
@@ -157,12 +146,13 @@ impl RunDescription {
         for (own, kept) in own.claims.iter_mut().zip(&kept.claims) {
             own.margin = kept.margin;
         }
-        if (own.draws.iter().chain(&kept.draws)).all(NodeDraws::is_empty) {
+        if own.draws.is_empty() && kept.draws.is_empty() {
             own.draws.clone_from(&kept.draws);
         }
         let version = kept.version.clone();
         if (Self {
             version,
+            rules: kept.rules,
             ..own.clone()
         }) == *kept
         {
@@ -185,8 +175,7 @@ impl PointDescription {
 
     /// Like [`Self::goes_on`], but allows further strategies after those of `kept`.
     pub(super) fn contains(&self, kept: &Self) -> bool {
-        self.facts == kept.facts
-            && self.topologies.len() == kept.topologies.len()
+        self.topologies.len() == kept.topologies.len()
             && self.strategies.len() >= kept.strategies.len()
             && self
                 .strategies

@@ -18,15 +18,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use tempfile::TempDir;
 
 use super::description::RunDescription;
 use super::error::{DirectoryError, UnusableFolderReason};
 use super::file_operations::{file_error, read, read_json, write_atomic};
 use super::layout::{CONVERSATION, FAILED, OUTLINE, SIMULATED, TRIALS};
+use super::migrate;
 use super::trial_record::{self, CLOCK, program_hash, versions};
 use crate::kind_traits::{Trial, TrialRecord};
 use crate::plan::document::PlanDocument;
-use crate::plan::{DrawDefault, PlanOverride, TrialId};
+use crate::plan::{PlanOverride, TrialId};
 use crate::program_failure::ProgramFailure;
 use crate::result_table::ResultTable;
 use crate::trial_outcome::TrialOutcome;
@@ -51,6 +55,8 @@ pub struct RunDirectory {
     /// The plan's folder, which contains the strategies' external programs.
     plan_folder: PathBuf,
     metadata: CampaignMetadata,
+    /// The folder that `path` names, if it is the view of an interrupted extension.
+    pub(super) view: Option<Arc<TempDir>>,
 }
 
 impl RunDirectory {
@@ -60,10 +66,11 @@ impl RunDirectory {
             version: version.to_owned(),
             plan_folder: plan_folder.to_path_buf(),
             metadata: CampaignMetadata::default(),
+            view: None,
         }
     }
 
-    /// Opens an existing run for reading.
+    /// Opens an existing run. Fails if its extension was interrupted; see [`Self::for_reading`].
     pub fn existing(path: &Path) -> Result<(Self, RunDescription), DirectoryError> {
         if !path.join("plan.json").exists() {
             return Err(DirectoryError::NoRun(path.to_path_buf()));
@@ -81,7 +88,7 @@ impl RunDirectory {
     /// Reads `plan.json`: the plan as resolved by the longhaul version that began the run.
     pub(crate) fn description(&self) -> Result<RunDescription, DirectoryError> {
         let file = self.path.join("plan.json");
-        let mut description: RunDescription = read_json(&file)?;
+        let mut description = migrate::description(&self.path)?;
         if description.points.is_empty() {
             let what = "the plan has no sweep points".to_owned();
             return Err(DirectoryError::Content { path: file, what });
@@ -116,14 +123,6 @@ impl RunDirectory {
         Some(document.trial?.value)
     }
 
-    /// Returns the [`DrawDefault`] of the run in `path`, or the default if `path` has no run.
-    pub fn draw_default(path: &Path) -> DrawDefault {
-        match Self::at(path, "", path).description() {
-            Ok(description) => DrawDefault::from_draws(description.draws.as_ref()),
-            Err(_) => DrawDefault::default(),
-        }
-    }
-
     /// Returns the distinct longhaul versions that ran the trials.
     pub fn versions(&self) -> Result<Vec<String>, DirectoryError> {
         let began = self.description()?.version;
@@ -152,12 +151,9 @@ impl RunDirectory {
         self.write(OUTLINE, &named.to_json())
     }
 
-    /// Reads the [`CampaignMetadata`] file. Runs written by earlier versions do not have one.
+    /// Reads the [`CampaignMetadata`] file.
     pub(super) fn read_outline(&mut self) -> Result<(), DirectoryError> {
-        let file = self.path.join(OUTLINE);
-        if file.exists() {
-            self.metadata = read_json(&file)?;
-        }
+        self.metadata = migrate::outline(&self.path)?;
         Ok(())
     }
 

@@ -4,7 +4,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::provenance_mismatch::ProvenanceMismatch;
+use super::rules::KnownErrors;
 use longhaul_core::sanitize::{excerpt, shown_path};
+use longhaul_core::shell_quoting::quoted;
 
 /// An error that prevents a run directory from being used.
 #[derive(Debug, thiserror::Error)]
@@ -44,6 +46,10 @@ pub enum DirectoryError {
         path: PathBuf,
         difference: Box<ProvenanceMismatch>,
     },
+    #[error("cannot resume {}: its trials ran by rules that have since been corrected ({errors}); repeat it with `longhaul run {} --output NEW`", shown_path(.path), quoted(&.path.join("plan.yaml").to_string_lossy()))]
+    OtherRules { path: PathBuf, errors: KnownErrors },
+    #[error("{} was written by a newer version of longhaul; upgrade longhaul", shown_path(.0))]
+    Newer(PathBuf),
     #[error("cannot use {}: {reason}", shown_path(.path))]
     Refused {
         path: PathBuf,

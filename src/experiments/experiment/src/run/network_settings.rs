@@ -12,7 +12,7 @@ use longhaul_core::formats::WithFormat;
 const FILE: &str = "backend.json";
 const FORMAT: &str = "longhaul/backend/v1";
 
-/// Simulated trials and those of earlier versions have neither field.
+/// A field is `None` if the trial has not recorded it, as in a simulation.
 #[derive(Debug, Clone)]
 pub(crate) struct TrialNetworkSettings {
     pub(crate) backends: Option<NodeBackends>,

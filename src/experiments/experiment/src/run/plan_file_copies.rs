@@ -91,16 +91,12 @@ impl PlanFileCopies {
         (run.join(LIST).exists() && run.join("plan.json").exists()).then_some(run)
     }
 
-    /// Returns `true` if each file that both runs have copied has the same content in both.
-    pub(crate) fn agree(first: &Path, second: &Path) -> Result<bool, DirectoryError> {
-        let own = Self::beside(first)?.unwrap_or_default();
-        let other = Self::beside(second)?.unwrap_or_default();
-        Ok(own.files.iter().all(|(name, copy)| {
-            other.files.get(name).is_none_or(|twin| {
-                fs::read(Self::folder(first).join(copy)).ok()
-                    == fs::read(Self::folder(second).join(twin)).ok()
-            })
-        }))
+    /// Returns the name of each copied file in the plan, with the path of its copy in `run`.
+    pub(super) fn copies(&self, run: &Path) -> impl Iterator<Item = (&Path, PathBuf)> {
+        let folder = Self::folder(run);
+        self.files
+            .iter()
+            .map(move |(name, copy)| (name.as_path(), folder.join(copy)))
     }
 
     /// Reads the list of copies in `folder`. Returns `None` if the folder is not a run directory
@@ -164,8 +160,7 @@ impl PlanFileCopies {
         let overrides: Vec<_> = settings.iter().map(PlanOverride::from_words).collect();
         let sources = Self::beside(run)?.unwrap_or_default();
         let path = run.join("plan.yaml");
-        let draws = RunDirectory::draw_default(run);
-        let plan = Plan::load_drawing(draws, &path, &overrides, |file: &Path| match text {
+        let plan = Plan::load_with(&path, &overrides, |file: &Path| match text {
             _ if file != path => read_bytes(&sources.find(run, file)),
             Some(text) => Ok(text.as_bytes().to_vec()),
             None => read_bytes(file),

@@ -1,7 +1,7 @@
 //! [`Provenance`]: everything besides the plan that decides the results of a run.
 //!
 //! Resuming, merging and repeating a run all compare this one structure. It is read from the files
-//! of the run, so it also exists for runs of earlier versions.
+//! of the run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

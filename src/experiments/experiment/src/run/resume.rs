@@ -14,10 +14,12 @@ use super::directory::RunDirectory;
 use super::error::{DirectoryError, UnusableFolderReason};
 use super::file_operations::{file_error, remove};
 use super::layout::{FAILED, MOVING, PREPARING, REPLACING};
+use super::migrate;
 use super::plan_file_copies::PlanFileCopies;
 use super::platform::{ExecutionPlatform, VIRTUAL};
 use super::program_inputs::{InputDigests, RECORD};
 use super::provenance::Provenance;
+use super::rules::Rules;
 use crate::trials::{CampaignMetadata, Plan};
 
 impl RunDirectory {
@@ -27,14 +29,14 @@ impl RunDirectory {
         description: &RunDescription,
         platform: &ExecutionPlatform,
     ) -> Result<(), DirectoryError> {
+        self.check_rules()?;
         self.finish_extension()?;
-        let kept = self.description()?;
-        let kept_text = self.text("plan.yaml").unwrap_or_default();
-        let same_text = kept_text == plan.text;
+        let kept = migrate::comparable(self.description()?, plan);
+        let same_text = self.text("plan.yaml").unwrap_or_default() == plan.text;
         let scripts = InputDigests::read(self)?.unwrap_or_default().files;
         let mut metadata = CampaignMetadata::new(plan, &scripts);
-        let kept_outline = self.kept_outline(plan, &kept, kept_text, &scripts);
-        metadata.look = kept_outline.look;
+        let stored_outline = migrate::resumed_outline(self, plan, &kept, &scripts);
+        metadata.look = stored_outline.look;
 
         let changed_file = PlanFileCopies::first_changed(plan, self.path())?;
         let same_files = changed_file.is_none();
@@ -42,7 +44,7 @@ impl RunDirectory {
         let is_unchanged = same_text
             && is_same_plan
             && description.settings == kept.settings
-            && metadata == kept_outline;
+            && metadata == stored_outline;
         let mut former = Vec::new();
         if let (Some(own), Some(old)) = (description.points.first(), kept.points.first())
             && own.strategies.len() > old.strategies.len()
@@ -64,11 +66,11 @@ impl RunDirectory {
         };
         if !is_unchanged
             && same_files
-            && let Some(points) = kept_outline.points_in(&grown)
+            && let Some(points) = stored_outline.points_in(&grown)
             && self.is_contained(plan, description, &kept, &points)?
         {
             self.admit(plan, platform)?;
-            self.write_outline(kept_outline)?;
+            self.write_outline(stored_outline)?;
             return self.extend(plan, description, &kept, platform, grown.former);
         }
 
@@ -85,38 +87,29 @@ impl RunDirectory {
             });
         }
         // A description omits some fields, such as the variables of a command.
-        let same_values = same_text || metadata.digests == kept_outline.digests;
+        let same_values = same_text || metadata.digests == stored_outline.digests;
         if !(is_same_plan && same_values && same_files && self.has_matrices_of(plan)?) {
             return Err(DirectoryError::OtherPlan(self.path().to_path_buf()));
         }
         self.admit(plan, platform)?;
-        if *self.metadata() != kept_outline {
-            self.write_outline(kept_outline)?;
+        if *self.metadata() != stored_outline {
+            self.write_outline(stored_outline)?;
         }
         Ok(())
     }
 
-    /// Returns the run's [`CampaignMetadata`]. If the run was written by an earlier version, the
-    /// outline is derived from the stored plan.
-    fn kept_outline(
-        &self,
-        plan: &Plan,
-        kept: &RunDescription,
-        text: String,
-        scripts: &BTreeMap<String, String>,
-    ) -> CampaignMetadata {
-        if !self.metadata().digests.is_empty() {
-            return self.metadata().clone();
+    /// Fails if new trials would follow other rules than the stored ones. Writes nothing.
+    fn check_rules(&self) -> Result<(), DirectoryError> {
+        let (run, description) = Self::for_reading(self.path())?;
+        let path = self.path().to_path_buf();
+        if description.rules > Rules::CURRENT {
+            return Err(DirectoryError::Newer(path));
         }
-        let mut stored = plan.clone();
-        if text != plan.text || kept.settings != plan.settings {
-            // Those versions had neither margins nor figures.
-            stored.claims.clone_from(&kept.claims);
-            stored.figures.clear();
+        let errors = run.known_errors(&description);
+        if errors.is_empty() {
+            return Ok(());
         }
-        stored.text = text;
-        stored.settings.clone_from(&kept.settings);
-        CampaignMetadata::new(&stored, scripts)
+        Err(DirectoryError::OtherRules { path, errors })
     }
 
     /// Returns `true` if `plan` contains every trial of the run. Equal digests are not enough, as
@@ -217,7 +210,7 @@ impl RunDirectory {
 
     /// Completes any interrupted extension of the run, and reads the [`CampaignMetadata`]. Each
     /// step is idempotent.
-    fn finish_extension(&mut self) -> Result<(), DirectoryError> {
+    pub(super) fn finish_extension(&mut self) -> Result<(), DirectoryError> {
         let [preparing, moving, replacing] =
             [PREPARING, MOVING, REPLACING].map(|name| self.path().join(name));
         remove(&preparing)?;

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use super::error::{DirectoryError, UnusableFolderReason};
 use super::file_operations::read_json;
+use super::migrate;
 use crate::kind_traits::TrialRecord;
 use crate::trials::CampaignMetadata;
 use longhaul_core::random::fnv1a;
@@ -20,8 +21,7 @@ pub(super) fn read(
     metadata: &CampaignMetadata,
 ) -> Result<TrialRecord, DirectoryError> {
     let mut record: TrialRecord = read_json(&folder.join("trial.json"))?;
-    if record.digest.is_some()
-        && !metadata.digests.is_empty()
+    if migrate::can_check_trial(metadata, &record)
         && (record.digest != metadata.digest(record.trial_id()) || !folder.ends_with(&record.id))
     {
         return Err(UnusableFolderReason::OtherInputs.at(folder));

@@ -1,28 +1,16 @@
 //! Loads the plan of a run, with the overrides that its options and a resumed run imply.
 
-use std::path::Path;
-
 use super::error::SessionError;
 use super::options::RunOptions;
 use super::resources::{PlanAdjustments, RunResources};
 use crate::campaign;
-use crate::plan::{PlanOverride, TestbedKind};
-use crate::run::{DirectoryError, RunDirectory};
 use crate::trials::Plan;
 
-/// The field of a plan that gives each repetition its own random nodes.
-const REDRAW: &str = "redraw";
-
 impl RunOptions {
-    /// Loads the plan, and returns it with the adjustments that it has needed.
-    pub(super) fn load(
-        &self,
-        resources: &dyn RunResources,
-    ) -> Result<(Plan, PlanAdjustments), SessionError> {
+    /// Loads the plan with the repetitions that the options and a resumed run imply.
+    pub(super) fn load(&self, resources: &dyn RunResources) -> Result<Plan, SessionError> {
         let mut adjustments = PlanAdjustments {
-            resumed: self.resumed().map(Path::to_path_buf),
             repetitions: self.seeds,
-            default: None,
         };
         let mut plan = resources.load_plan(&adjustments)?;
         let reached = self.resumed().and_then(campaign::reached_repetitions);
@@ -30,15 +18,7 @@ impl RunOptions {
             adjustments.repetitions = reached;
             plan = resources.load_plan(&adjustments)?;
         }
-        if self.seeds.is_some()
-            && plan.testbed == TestbedKind::Virtual
-            && plan.shares_random_links()
-            && !self.resumes_without(REDRAW)?
-        {
-            adjustments.default = Some(PlanOverride::new(REDRAW, true));
-            plan = resources.load_plan(&adjustments)?;
-        }
-        Ok((plan, adjustments))
+        Ok(plan)
     }
 
     /// Returns `true` if the run continues with the repetitions that `--until-decided` has reached.
@@ -52,17 +32,6 @@ impl RunOptions {
         if selection.trial.is_empty() && selection.only.is_empty() && self.seeds.is_none() {
             selection.trial.extend(plan.trial.clone());
         }
-    }
-
-    /// Returns `true` if a run is resumed that began without a setting of this path.
-    fn resumes_without(&self, path: &str) -> Result<bool, DirectoryError> {
-        let Some(run) = self.resumed().filter(|run| run.join("plan.json").exists()) else {
-            return Ok(false);
-        };
-        let overrides = RunDirectory::recorded_settings(run)?;
-        Ok(overrides
-            .iter()
-            .all(|plan_override| plan_override.path() != path))
     }
 }
 

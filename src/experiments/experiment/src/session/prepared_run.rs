@@ -12,14 +12,13 @@ use crate::trials::Plan;
 
 /// A run that is ready to start.
 ///
-/// The plan is always the one that `resources` has loaded with `adjustments`. Only its repetitions
-/// change afterwards, so the checks and the environment stay valid.
+/// The plan is always one that `resources` has loaded. Only its repetitions change afterwards,
+/// so the checks and the environment stay valid.
 pub struct PreparedRun<'a> {
     pub(super) options: RunOptions,
     pub(super) resources: &'a dyn RunResources,
     pub(super) environment: RunEnvironment,
     plan: Plan,
-    adjustments: PlanAdjustments,
     /// The IDs of `--skip`, which are read once because the file may be a pipe.
     skipped: BTreeSet<String>,
 }
@@ -30,7 +29,7 @@ impl<'a> PreparedRun<'a> {
         mut options: RunOptions,
         resources: &'a dyn RunResources,
     ) -> Result<Self, SessionError> {
-        let (plan, adjustments) = options.load(resources)?;
+        let plan = options.load(resources)?;
         options.select_trial_of(&plan);
         let skipped = options.selection.skipped()?;
         // This rejects unknown strategies and trials.
@@ -43,7 +42,6 @@ impl<'a> PreparedRun<'a> {
             resources,
             environment,
             plan,
-            adjustments,
             skipped,
         })
     }
@@ -60,10 +58,8 @@ impl<'a> PreparedRun<'a> {
     pub(super) fn set_repetitions(&mut self, count: u32) -> Result<(), SessionError> {
         let adjustments = PlanAdjustments {
             repetitions: Some(count),
-            ..self.adjustments.clone()
         };
         self.plan = self.resources.load_plan(&adjustments)?;
-        self.adjustments = adjustments;
         Ok(())
     }
 }

@@ -1,9 +1,7 @@
 //! [`RunResources`]: the plan and the testbeds that the caller provides to a run.
 
-use std::path::PathBuf;
-
 use crate::lab::RemoteConnector;
-use crate::plan::{KernelOptions, PlanOverride, TestbedKind};
+use crate::plan::{KernelOptions, TestbedKind};
 use crate::trials::Plan;
 use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_uml::Kernel;
@@ -11,12 +9,8 @@ use longhaul_uml::Kernel;
 /// The overrides that a session adds to those of the user.
 #[derive(Debug, Clone, Default)]
 pub struct PlanAdjustments {
-    /// The run that is resumed, whose way of drawing nodes the plan must keep.
-    pub resumed: Option<PathBuf>,
     /// The number of repetitions, which replaces any other.
     pub repetitions: Option<u32>,
-    /// An override that applies unless the user has set the same field.
-    pub default: Option<PlanOverride>,
 }
 
 /// Provides the plan and the testbeds. A session asks only for those that its plan needs.

@@ -4,14 +4,13 @@
 mod referenceable_names;
 mod run_settings;
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::kind_registry::kind_names;
 use crate::kind_traits::{ExperimentKind, Scenario, SweepPoint};
-use crate::plan::VictimDraw;
 use crate::plan::document::{FAULTS, PlanDocument, PlanValueOverrides};
 use crate::plan::error_collector::ErrorCollector;
 use crate::plan::file_reader::PlanFileReader;
@@ -44,8 +43,6 @@ struct ParsedPlan<'a> {
     document: PlanDocument,
     drawn: RefCell<BTreeSet<NodeDraw>>,
     warnings: RefCell<BTreeSet<String>>,
-    has_revised_moves: Cell<bool>,
-    has_revised_placers: Cell<bool>,
     event_labels: RefCell<Vec<(Moment, String)>>,
 }
 
@@ -89,7 +86,7 @@ pub(super) fn plan(
         return Err((YamlLocation::File, PlanErrorKind::Incomplete).into());
     };
     let (points, options) = std::iter::once(written).chain(varied).unzip();
-    let mut drawn = text.drawn.take();
+    let drawn = text.drawn.take();
     let redraw = document.redraws();
     let mut point_texts = Vec::new();
     if redraw && drawn.contains(&NodeDraw::Links) {
@@ -102,18 +99,7 @@ pub(super) fn plan(
         seed: document.seed(),
         repetitions: repetitions.unwrap_or(1),
         trial: document.trial.as_ref().map(|at| at.value.clone()),
-        redraws: redraw,
-        draws: (!document.has_released_draws()).then_some(NodeDraws {
-            order: drawn.remove(&NodeDraw::Order),
-            victims: drawn
-                .remove(&NodeDraw::Victims)
-                .then_some(VictimDraw::Running),
-            drawn,
-            redraw,
-            per_packet: document.draws.is_per_packet(),
-            revised_moves: text.has_revised_moves.get(),
-            revised_placers: text.has_revised_placers.get(),
-        }),
+        draws: NodeDraws { drawn, redraw },
         point_texts,
         has_faults: text.fields.value(FAULTS).is_some(),
         time_scale: time_scale.unwrap_or(TimeScale::ONE),
@@ -192,8 +178,6 @@ impl<'a> ParsedPlan<'a> {
             document,
             drawn: RefCell::default(),
             warnings: RefCell::default(),
-            has_revised_moves: Cell::default(),
-            has_revised_placers: Cell::default(),
             event_labels: RefCell::default(),
         })
     }
@@ -233,10 +217,7 @@ impl<'a> ParsedPlan<'a> {
         for varied in varied {
             let text = varied.text.into_bytes();
             let drawn = &mut self.drawn.borrow_mut();
-            let overrides = PlanValueOverrides {
-                draws: self.document.draws,
-                ..PlanValueOverrides::default()
-            };
+            let overrides = PlanValueOverrides::default();
             match point(&text, overrides, read, drawn, &mut warnings) {
                 Ok((mut point, options)) => {
                     point.varied = varied.values;
@@ -336,7 +317,7 @@ impl<'a> ParsedPlan<'a> {
         }
         let built = value
             .iter()
-            .map(|entry| errors.take(strategy(entry, kind, self.document.draws)))
+            .map(|entry| errors.take(strategy(entry, kind)))
             .collect();
         let names: Vec<String> = value
             .iter()
@@ -389,12 +370,8 @@ impl<'a> ParsedPlan<'a> {
             read,
             seed: self.document.seed(),
             redraws: self.document.redraws(),
-            mixes_faults: !self.document.has_released_draws(),
-            draw_default: self.document.draws,
             drawn: &self.drawn,
             warnings: &self.warnings,
-            has_revised_moves: &self.has_revised_moves,
-            has_revised_placers: &self.has_revised_placers,
             strategies,
             event_labels: &self.event_labels,
             simulator: self.simulator(),

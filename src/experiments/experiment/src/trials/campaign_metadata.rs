@@ -16,8 +16,7 @@ use crate::plan::field_path::{EVERY_ENTRY, in_impairment_file};
 use crate::plan::kind_section::parse;
 use crate::plan::value_override::applied;
 use crate::plan::{
-    Claim, CustomFigure, DocumentTree, NodeDraws, PlanOverride, TrialId, infinite_bounds,
-    plain_text, sweep,
+    Claim, CustomFigure, DocumentTree, PlanOverride, TrialId, infinite_bounds, plain_text, sweep,
 };
 use longhaul_core::random::fnv1a;
 use longhaul_core::units::Moment;
@@ -36,9 +35,8 @@ const IRRELEVANT: [&str; 8] = [
 
 /// The identity of a run's inputs, and the state of its sequential test.
 ///
-/// `digests` has one entry per sweep point, or none for a run without `campaign.json`. Digests
-/// ignore the fields that do not affect a trial, such as repetitions and claims, so results stay
-/// valid when the plan grows.
+/// `digests` has one entry per sweep point. Digests ignore the fields that do not affect a trial,
+/// such as repetitions and claims, so results stay valid when the plan grows.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct CampaignMetadata {
@@ -93,15 +91,11 @@ impl CampaignMetadata {
         if let Some(DocumentTree::List(entries)) = tree.part_mut("strategies") {
             entries.truncate(strategies);
         }
-        // Up to 0.4.0 the same text had other trials.
-        if plan
-            .draws
-            .as_ref()
-            .is_some_and(|draws| NodeDraws::vary(draws) || plan.has_faults)
-        {
+        // Digests are stored, so these marks cannot change.
+        if plan.draws.vary() || plan.has_faults {
             tree.insert("redraw", "nodes".into());
         }
-        if plan.draws.as_ref().is_some_and(NodeDraws::vary_order) {
+        if plan.draws.vary_order() {
             tree.insert("redraw", "nodes and order".into());
         }
         if let DocumentTree::Fields(fields) = &mut tree {

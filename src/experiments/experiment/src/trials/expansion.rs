@@ -19,12 +19,7 @@ impl Plan {
     /// Returns all trials. The strategies of a repetition are adjacent, so that an interrupted run
     /// still has comparable results.
     pub fn trials(&self) -> impl Iterator<Item = Trial<'_>> {
-        trials(
-            &self.points,
-            self.seed,
-            self.repetitions,
-            self.redraws_layout(),
-        )
+        trials(&self.points, self.seed, self.repetitions, self.draws.redraw)
     }
 }
 

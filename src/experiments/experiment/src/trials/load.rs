@@ -7,15 +7,13 @@ use std::path::Path;
 use super::build;
 use super::resolved_plan::Plan;
 use crate::folder_listing;
-use crate::plan::document::{self, PlanValueOverrides};
+use crate::plan::document::PlanValueOverrides;
 use crate::plan::error_collector::ErrorCollector;
 use crate::plan::file_reader::PlanFileReader;
 use crate::plan::kind_section::parse;
 use crate::plan::traced_application::without_traces;
 use crate::plan::value_override::{applied, as_overrides};
-use crate::plan::{
-    DocumentTree, DrawDefault, PlanBuildError, PlanError, PlanErrorKind, PlanOverride,
-};
+use crate::plan::{DocumentTree, PlanBuildError, PlanError, PlanErrorKind, PlanOverride};
 use longhaul_core::yaml::YamlLocation;
 use longhaul_formats::ReadError;
 
@@ -35,16 +33,6 @@ impl Plan {
         overrides: &[PlanOverride],
         read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
     ) -> Result<Self, PlanError> {
-        Self::load_drawing(DrawDefault::default(), path, overrides, read)
-    }
-
-    /// Like [`Self::load_with`], with the draws of a run that is resumed or repeated.
-    pub fn load_drawing(
-        default: DrawDefault,
-        path: &Path,
-        overrides: &[PlanOverride],
-        read: impl Fn(&Path) -> Result<Vec<u8>, ReadError>,
-    ) -> Result<Self, PlanError> {
         let bytes = read(path)?;
         let folder = path.parent().unwrap_or(Path::new(""));
         let files = RefCell::new(BTreeMap::<_, Vec<u8>>::new());
@@ -58,14 +46,10 @@ impl Plan {
             files.borrow_mut().insert(file.to_path_buf(), bytes.clone());
             Ok(bytes)
         };
-        let base = document::PlanValueOverrides {
-            draws: default,
-            ..Default::default()
-        };
         let plan = if overrides.is_empty() {
-            build::plan(&bytes, base, &read)
+            build::plan(&bytes, PlanValueOverrides::default(), &read)
         } else {
-            build_with(&bytes, overrides, base, &read)
+            build_with(&bytes, overrides, &read)
         };
         let plan = plan.map_err(|error| error.in_file(path))?;
         Ok(Self {
@@ -80,14 +64,13 @@ impl Plan {
 fn build_with(
     bytes: &[u8],
     plan_overrides: &[PlanOverride],
-    base: PlanValueOverrides,
     read: PlanFileReader,
 ) -> Result<Plan, PlanBuildError> {
     let tree: DocumentTree = parse(bytes)?;
     let text = applied(&tree, plan_overrides).map_err(|problem| (YamlLocation::File, problem))?;
-    let plan = match as_overrides(plan_overrides, base) {
+    let plan = match as_overrides(plan_overrides) {
         Some(overrides) => build::plan(bytes, overrides, read),
-        None => build::plan(text.as_bytes(), base, read),
+        None => build::plan(text.as_bytes(), PlanValueOverrides::default(), read),
     };
     let plan = plan.map_err(|error| locate(error, bytes, read, plan_overrides))?;
     Ok(Plan {

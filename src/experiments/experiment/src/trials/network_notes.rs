@@ -28,7 +28,7 @@ impl Plan {
         if !self.time_scale.is_one() {
             notes.push("`timeScale` does not scale TCP's timers; if the plan loses packets or cuts paths, run it at `timeScale: 1`".to_owned());
         }
-        if (self.draws.as_ref()).is_some_and(|draws| !draws.redraw && draws.is_empty()) {
+        if !self.draws.redraw && self.draws.is_empty() {
             notes.push("`redraw` has no effect, as the plan draws no nodes for instances, clients or events".to_owned());
         }
         let mut seen = BTreeSet::new();

@@ -24,10 +24,7 @@ pub struct Plan {
     pub repetitions: u32,
     /// The only trial that runs, unless the command line selects others.
     pub trial: Option<String>,
-    /// True if each repetition draws its own nodes for `between: random`.
-    pub(crate) redraws: bool,
-    /// `None` with [`crate::plan::DrawDefault::Once`].
-    pub(crate) draws: Option<NodeDraws>,
+    pub(crate) draws: NodeDraws,
     /// The text of each sweep point, if trials draw their own nodes for `between: random`.
     pub(crate) point_texts: Vec<Vec<u8>>,
     /// True if trials draw faults.
@@ -60,10 +57,5 @@ impl Plan {
     /// Returns the warnings about fields that have no effect.
     pub fn warnings(&self) -> &BTreeSet<String> {
         &self.warnings
-    }
-
-    /// Returns `true` if each repetition has its own [layout](crate::kind_traits::Trial::layout).
-    pub(crate) fn redraws_layout(&self) -> bool {
-        self.draws.as_ref().is_some_and(|draws| draws.redraw)
     }
 }

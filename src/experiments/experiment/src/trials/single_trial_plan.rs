@@ -16,12 +16,6 @@ impl Plan {
         applied(&parse(self.text.as_bytes()).ok()?, &overrides).ok()
     }
 
-    /// Returns `true` if an event has `between: random`, and all repetitions get the same nodes.
-    pub fn shares_random_links(&self) -> bool {
-        let text = self.applied_text().unwrap_or_default();
-        !self.redraws && text.contains(r#""between":"random""#)
-    }
-
     /// Returns the text of a plan that runs only the trial `id`, with `faults` in its timeline
     /// instead of drawn ones. The trial keeps its random numbers.
     pub(crate) fn with_fixed_faults(&self, id: TrialId, faults: &[FixedFault]) -> Option<String> {
@@ -33,9 +27,6 @@ impl Plan {
         }
         let mut tree: DocumentTree = parse(text.as_bytes()).ok()?;
         tree.insert("repetitions", (id.repetition + 1).into());
-        if self.shares_random_links() {
-            tree.insert("redraw", false.into());
-        }
         tree.insert("trial", TrialId { point: 0, ..id }.to_string().into());
         let mut timeline = match tree.part_mut(TIMELINE) {
             Some(DocumentTree::List(entries)) => std::mem::take(entries),

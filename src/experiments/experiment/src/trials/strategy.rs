@@ -2,8 +2,7 @@
 
 use crate::kind_traits::ExperimentKind;
 use crate::plan::document::StrategyDocument;
-use crate::plan::kind_section::ANEW;
-use crate::plan::{DrawDefault, LocatedPlanError, PlanErrorKind, PolicyDescriptor, Strategy};
+use crate::plan::{LocatedPlanError, PlanErrorKind, PolicyDescriptor, Strategy};
 use longhaul_core::units::Probability;
 use longhaul_core::yaml::{Located, YamlLocation};
 use longhaul_policies::parameters::{self, Given, Parameters};
@@ -12,7 +11,6 @@ use longhaul_policies::parameters::{self, Given, Parameters};
 pub(super) fn strategy(
     entry: &Located<StrategyDocument>,
     kind: &dyn ExperimentKind,
-    defaults: DrawDefault,
 ) -> Result<Strategy, LocatedPlanError> {
     let document = &entry.value;
     let (policy, location) = match (&document.policy, &document.program) {
@@ -25,11 +23,6 @@ pub(super) fn strategy(
     };
 
     let mut given = Given::new();
-    let mut names = policy.parameters.iter().map(|definition| definition.name);
-    if !defaults.has_revised_placers() && names.any(|name| name == ANEW) {
-        given.insert(ANEW.to_owned(), false.to_string());
-    }
-
     // Validate one at a time, so that an error points at the invalid parameter.
     for (key, value) in &document.parameters.0 {
         let definition = policy

@@ -13,8 +13,7 @@ use super::omissions::Omissions;
 use super::span_table::SpanTable;
 use crate::graph_document::derive_edges;
 use crate::{
-    Application, CallTime, CallTimes, GraphService, HTTP_HEADER_BYTES, RequestKind, ServiceCall,
-    ServiceGraph,
+    Application, CallTime, CallTimes, GraphService, RequestKind, ServiceCall, ServiceGraph,
 };
 
 /// Maximum number of calls of all kinds together, which keeps the file within the limit of YAML.
@@ -74,7 +73,7 @@ pub(super) fn application(
     Application {
         graph: ServiceGraph {
             services: services.collect(),
-            edges: derive_edges(&builder.kinds, &weights, HTTP_HEADER_BYTES),
+            edges: derive_edges(&builder.kinds, &weights),
             requests: builder.kinds,
         },
         times: builder.times,

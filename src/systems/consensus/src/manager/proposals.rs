@@ -45,13 +45,8 @@ impl DomainManager {
         self.limits = limits;
     }
 
-    /// Lets this manager propose moves into domains whose managers are down, as up to 0.6.0.
-    pub fn allow_silent_domains(&mut self) {
-        self.avoids_silent_domains = false;
-    }
-
     fn is_down(&self, now: Moment, domain: DomainIndex) -> bool {
-        self.avoids_silent_domains && now.since(self.last_heard[domain]) > MAX_SILENCE
+        now.since(self.last_heard[domain]) > MAX_SILENCE
     }
 
     pub(super) fn advance_task(&mut self, now: Moment, out: &mut Vec<ManagerOutput>) {

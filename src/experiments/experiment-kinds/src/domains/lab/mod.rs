@@ -68,11 +68,6 @@ impl RealProcessScenario for DomainsScenario {
         let conduct = group.lab.conduct()?;
         let mut outcome = outcome(self, trial, &log, &alive);
         conduct.note(&mut outcome, &[], self.timeout, TimeScale::ONE);
-        if !self.has_revised_moves && !self.events.is_empty() {
-            let caveat = "Unlike those of the version that began this run, these managers move no \
-                service into a domain that is down.";
-            outcome.caveats.push(caveat.to_owned());
-        }
         Ok(outcome)
     }
 }

@@ -67,10 +67,9 @@ pub(super) fn limits(
             }
             victims => victims.as_ref().map_or(usize::MAX, |at| at.value),
         },
-        needs_running_victims: input.draws_running_victims(),
-        mix: input.mixes_faults.then_some(FaultMix {
+        mix: FaultMix {
             may_add: document.count.is_none(),
-        }),
+        },
         may_overlap: document.overlap.unwrap_or(true),
         max_skew: skew.map_or(Ok(DEFAULT_SKEW), |at| {
             bounded(at, "skew", (MILLISECOND, MAX_SKEW), "from 1ms to a year")

@@ -40,8 +40,8 @@ use longhaul_experiment::kind_traits::{
 };
 use longhaul_experiment::link_change_event::LinkChangeEvent;
 use longhaul_experiment::plan::{
-    LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, Strategy, TestbedKind,
-    TestbedLabels, TimelineEntryDocument,
+    LocatedPlanError, NodeDraw, PlanBuildError, PlanErrorKind, ScenarioInput, Strategy,
+    TestbedKind, TestbedLabels, TimelineEntryDocument,
 };
 use longhaul_experiment::trial_outcome::{MetricSpec, MetricUnit};
 
@@ -286,12 +286,13 @@ impl ClusterScenario {
             );
         }
         let initial = start(document.start.as_ref())?;
+        if initial == InitialPlacement::Spread {
+            input.draws(NodeDraw::Order);
+        }
         let plan = ReschedulingScenario {
             layout: ServiceLayout::default(),
             load_test: LoadTest::default(),
-            draws_order: initial == InitialPlacement::Spread && input.draws_order(),
-            has_revised_moves: true,
-            has_revised_placers: false,
+            is_in_cluster: true,
             call_times: application_model.times.clone(),
             duration,
             warm_up,
@@ -347,7 +348,10 @@ impl ClusterScenario {
         let names = trial.topology.matrix.names();
         let mut random = trial.streams.stream("start", 0);
         let mut start = BTreeMap::new();
-        let order = TrialOrder::new(self.plan.draws_order, trial);
+        let order = match self.plan.initial {
+            InitialPlacement::Spread => TrialOrder::new(trial),
+            InitialPlacement::Kubernetes | InitialPlacement::Random => TrialOrder::Listed,
+        };
         let positions = order.service_positions(deployments.iter().map(|(name, _)| name.as_str()));
         let ordered_nodes = order.nodes(names.iter());
         for (index, (name, replicas)) in positions.into_iter().zip(deployments) {

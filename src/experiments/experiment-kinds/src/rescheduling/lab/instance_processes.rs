@@ -20,14 +20,8 @@ pub(super) struct StartingInstance {
 
 impl LabApplication<'_> {
     pub(super) fn start_instance(&mut self, number: ServiceInstanceId) -> anyhow::Result<()> {
-        let mut earliest = Instant::now();
-        if self.plan.has_revised_moves {
-            earliest += self
-                .lab
-                .scale
-                .on_testbed(self.plan.start_time)
-                .as_duration();
-        }
+        let start_time = self.lab.scale.on_testbed(self.plan.start_time);
+        let earliest = Instant::now() + start_time.as_duration();
 
         let instance = self.instances[number];
         if self.can_host[instance.node] {

@@ -128,11 +128,12 @@ pub struct JobHandle {
     /// change later.
     #[serde(default)]
     pub scope: Vec<String>,
-    /// The place in which the ID is valid. Version 0.3.0 did not store this and the later fields.
+    /// The place in which the ID is valid, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) origin: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) uid: Option<String>,
+    /// The number of shards, if each marks its end.
     pub(super) shards: Option<usize>,
 }
 

@@ -23,7 +23,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use self::job::{JobRecord, LOGS, RECORD, UNREAD};
-use crate::run::{DirectoryError, file_error, read_json};
+use crate::run::{DirectoryError, file_error, migrate};
 use longhaul_kubernetes::kubectl::Kubectl;
 
 /// All supported cluster schedulers.
@@ -51,7 +51,7 @@ impl SubmittedJob {
         if !file.exists() {
             return Ok(None);
         }
-        let record: JobRecord = read_json(&file)?;
+        let record: JobRecord = migrate::job_record(&file)?;
         let engine = ENGINES
             .into_iter()
             .find(|engine| engine.name() == record.engine);

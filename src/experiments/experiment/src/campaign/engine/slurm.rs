@@ -113,10 +113,9 @@ impl JobEngine for SlurmEngine {
 
 /// Lists the job's tasks, or returns `None` if Slurm states that it has no job with this ID.
 fn own_tasks(job: &SubmittedJob) -> Result<Option<Vec<ArrayTask>>, EngineError> {
-    // Version 0.3.0 stored the whole output of `sbatch` as the ID.
-    let filter = match slurm_output::submitted(&job.handle.id) {
-        Some((id, _)) => format!("--jobs={id}"),
-        None => format!("--user={}", getuid()),
+    let filter = match job.handle.id.parse::<u64>() {
+        Ok(id) => format!("--jobs={id}"),
+        Err(_) => format!("--user={}", getuid()),
     };
     let arguments = [
         "--noheader",
@@ -140,7 +139,6 @@ fn own_tasks(job: &SubmittedJob) -> Result<Option<Vec<ArrayTask>>, EngineError> 
 
 fn have_shards_ended(job: &SubmittedJob) -> Result<bool, EngineError> {
     let Some(shards) = job.handle.shards else {
-        // The shards of version 0.3.0 leave no mark.
         return Ok(job.has_tried_all_trials()?);
     };
     Ok((1..=shards).all(|shard| job.run.join(format!("{SHARDS}/{shard}.ended")).exists()))

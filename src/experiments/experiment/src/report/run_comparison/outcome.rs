@@ -197,6 +197,9 @@ impl MetricComparison {
 pub struct RunComparison {
     pub rows: Vec<MetricComparison>,
     pub notes: Vec<String>,
+    /// The known wrong results of the two runs.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// Identifies a case to compare by its swept values and its strategy's name.
