@@ -80,7 +80,10 @@ fn interrupted_extension_is_read_untouched_and_then_finished() {
 #[test]
 fn imported_application_is_placed() {
     let folder = Folder::with(RELEASE, &["files", "whole"]);
-    folder.write("nodes.yaml", "apiVersion: longhaul/v1\nnodes: {eu-west-1: {capacity: {cpu: 9, memory: 9Gi}}}\n");
+    folder.write(
+        "nodes.yaml",
+        "apiVersion: longhaul/v1\nnodes: {eu-west-1: {capacity: {cpu: 9, memory: 9Gi}}}\n",
+    );
     let line = "place --traffic files/shop.yaml --matrix whole/matrices/p0-t0.csv \
                 --capacities nodes.yaml";
     let printed = folder.run(0, line);

@@ -9,7 +9,6 @@ use longhaul_core::message::Message;
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::execute::virtual_time::RecordingMode;
 use longhaul_experiment::execute::{FailedTrial, RunSummary};
-use longhaul_experiment::failure_reason::{is_undecided, is_violation};
 use longhaul_experiment::plan::TestbedKind;
 use longhaul_experiment::plural::counted;
 use longhaul_experiment::run::RunDirectory;
@@ -31,7 +30,7 @@ pub(super) fn finish(
     let failures = summary
         .failed
         .iter()
-        .filter(|trial| is_virtual || is_violation(&trial.why))
+        .filter(|trial| is_virtual || trial.failure.is_violation())
         .count();
     let count = summary.run + summary.failed.len() - session.kept_violations();
     answer.push(Message::pointer(format!(
@@ -50,9 +49,9 @@ pub(super) fn finish(
     let first = summary
         .failed
         .iter()
-        .min_by_key(|trial| is_undecided(&trial.why));
+        .min_by_key(|trial| trial.failure.is_undecided());
     if let Some(first) = first.filter(|_| is_virtual) {
-        let what = if is_undecided(&first.why) {
+        let what = if first.failure.is_undecided() {
             "undecided trial"
         } else {
             "failure"
@@ -137,7 +136,7 @@ pub(super) fn print_failures(failed: &[FailedTrial], directory: &RunDirectory) {
         let folder = directory.failure_folder(first.id);
         let others = match all - 1 {
             0 => String::new(),
-            more if failed.iter().any(|trial| is_undecided(&trial.why)) => {
+            more if failed.iter().any(|trial| trial.failure.is_undecided()) => {
                 format!(
                     "\n  {} of {strategy} did not pass",
                     counted(more, "more trial")
@@ -148,7 +147,7 @@ pub(super) fn print_failures(failed: &[FailedTrial], directory: &RunDirectory) {
         output::eprint([Message::failure(format!(
             "trial {} ({strategy}): {}\n  details: {}{others}",
             first.id,
-            first.why,
+            first.failure.message,
             folder.display()
         ))]);
     }

@@ -12,7 +12,7 @@ use crate::cli::merge::{report, resume_command, trials_left};
 use longhaul_console::output;
 use longhaul_core::message::Message;
 use longhaul_core::shell_quoting::quoted;
-use longhaul_experiment::campaign::engine::{ENGINES, JobEngine, first_error};
+use longhaul_experiment::campaign::engine::{ENGINES, JobEngine};
 use longhaul_experiment::plural::counted;
 use longhaul_experiment::session::{JobOptions, JobOutcome};
 use longhaul_kubernetes::parse_image;
@@ -87,10 +87,11 @@ pub(super) fn conclude(
     if left == 0 {
         return Ok(ExitCode::from(1));
     }
-    let error = first_error(run).filter(|_| matches!(outcome, JobOutcome::Merged(_)));
-    if let Some((log, error)) = &error {
-        output::eprint([Message::failure(format!("{}: {error}", log.display()))]);
-    }
+    let error_log = match outcome {
+        JobOutcome::Merged(summary) => summary.error_log.as_ref(),
+        JobOutcome::Cancelled(_) | JobOutcome::Detached => None,
+    };
+    output::eprint(error_log.map(|log| Message::failure(log_ending(&run.join(log)))));
     let image = args
         .job
         .image
@@ -115,8 +116,20 @@ pub(super) fn conclude(
         attach_command(args.job.on.as_deref().unwrap_or_default(), run),
         args.kernel.as_flags()
     )?;
-    let has_error = error.is_some_and(|(_, error)| error.starts_with("error:"));
-    Ok(ExitCode::from(if has_error { 2 } else { 1 }))
+    Ok(ExitCode::from(if error_log.is_some() { 2 } else { 1 }))
+}
+
+/// Quotes the end of a shard's log, where its error is.
+fn log_ending(log: &Path) -> String {
+    const LINES: usize = 4;
+    let text = std::fs::read_to_string(log).unwrap_or_default();
+    let lines: Vec<&str> = text.trim_end().lines().collect();
+    let last = &lines[lines.len().saturating_sub(LINES)..];
+    format!(
+        "a shard has failed; {} ends with:\n  {}",
+        log.display(),
+        last.join("\n  ")
+    )
 }
 
 pub(super) fn attach_command(engine: &str, run: &Path) -> String {

@@ -6,7 +6,6 @@ use crate::cli::progress::Progress;
 use longhaul_core::sanitize::{OneLine, shown_path};
 use longhaul_core::shell_quoting::quoted;
 use longhaul_experiment::execute::FailedTrial;
-use longhaul_experiment::failure_reason::reason;
 use longhaul_experiment::plural::counted;
 use longhaul_experiment::run::RunDirectory;
 use longhaul_experiment::search::{ReplayOutcome, ShrinkOutcome, ShrunkTrial};
@@ -27,7 +26,7 @@ pub(super) fn examine(
         let Some(found) = found? else {
             return Ok(());
         };
-        let reason = reason(&trial.why);
+        let reason = &trial.failure.reason;
         let strategy = OneLine(&trial.strategy);
         writeln!(out, "\n{} ({strategy}): {}", trial.id, OneLine(reason))?;
         for line in finding_lines(&found) {

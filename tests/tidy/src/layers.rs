@@ -9,7 +9,6 @@ const EXPERIMENT: &str = "src/experiments/experiment/src/";
 const LAYERS: &[&str] = &[
     "plural",
     "folder_listing",
-    "failure_reason",
     "program_failure",
     "result_table",
     "metric_validity",

@@ -51,7 +51,6 @@
 pub mod campaign;
 pub mod claims_page;
 pub mod execute;
-pub mod failure_reason;
 mod folder_listing;
 pub mod kind_registry;
 pub mod kind_traits;

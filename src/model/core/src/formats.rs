@@ -43,6 +43,8 @@ pub const EXPERIMENT_INPUTS: &str = "longhaul/experiment-inputs/v1";
 pub const EXPERIMENT_RUN: &str = "longhaul/experiment-run/v1";
 /// Format of an experiment's `trial.json`.
 pub const TRIAL: &str = "longhaul/trial/v1";
+/// Format of a failed trial's `failure.json`.
+pub const FAILURE: &str = "longhaul/failure/v1";
 /// Format of `doctor --hosts --json`.
 pub const DOCTOR_HOSTS: &str = "longhaul/doctor-hosts/v1";
 /// Format of `status --json`.

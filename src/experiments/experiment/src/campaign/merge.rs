@@ -38,6 +38,8 @@ pub enum MergeError {
 pub struct MergeSummary {
     pub missing: Vec<TrialId>,
     pub notes: Vec<String>,
+    /// The log of a job's first shard that has ended with an error, relative to the run.
+    pub error_log: Option<PathBuf>,
 }
 
 pub(super) struct SourceRun {
@@ -131,7 +133,11 @@ pub fn merge(sources: &[PathBuf], output: &Path) -> Result<MergeSummary, MergeEr
         .iter()
         .filter_map(|run| run_history::read(&run.directory));
     run_history::add(&target, records.collect(), missing.len())?;
-    Ok(MergeSummary { missing, notes })
+    Ok(MergeSummary {
+        missing,
+        notes,
+        error_log: None,
+    })
 }
 
 /// Fails if a run has an error that the rules of another one have corrected.

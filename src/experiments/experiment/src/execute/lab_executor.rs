@@ -178,9 +178,8 @@ impl LabExecutor {
         let kept = work.join(KEPT);
         let folder = self.directory.failure_folder(trial.id);
         if let Ok(absolute) = fs::canonicalize(&kept) {
-            failure.why = failure
-                .why
-                .replace(&*absolute.to_string_lossy(), &folder.to_string_lossy());
+            let message = &mut failure.failure.message;
+            *message = message.replace(&*absolute.to_string_lossy(), &folder.to_string_lossy());
         }
         if let Err(error) = self.directory.adopt_failed(trial.id, &kept) {
             return error.into();

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::program_failure::ProgramFailure;
+use crate::program_failure::{Failure, ProgramFailure};
 use longhaul_external_policies::policy_process::{PolicyProcess, REPLY_TIMEOUT};
 use longhaul_external_policies::{PolicyConnection, ProgramError, ReplyError};
 
@@ -30,7 +30,7 @@ pub fn with_program<T>(
 
 fn described(error: &ProgramError, conversation: &[u8]) -> ProgramFailure {
     ProgramFailure {
-        why: error.to_string(),
+        failure: Failure::setup(error.to_string()),
         conversation: conversation.to_vec(),
         errors: error.errors.clone(),
     }

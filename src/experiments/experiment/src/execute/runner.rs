@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use crate::kind_traits::Trial;
 use crate::plan::TrialId;
-use crate::program_failure::ProgramFailure;
+use crate::program_failure::{Failure, ProgramFailure};
 use crate::run::{DirectoryError, RunDirectory};
 use crate::trial_outcome::TrialOutcome;
 
@@ -63,15 +63,15 @@ pub struct RunSummary {
 pub struct FailedTrial {
     pub id: TrialId,
     pub strategy: String,
-    pub why: String,
+    pub failure: Failure,
 }
 
 impl FailedTrial {
-    pub(crate) fn new(trial: &Trial, why: String) -> Self {
+    pub(crate) fn new(trial: &Trial, failure: Failure) -> Self {
         Self {
             id: trial.id,
             strategy: trial.strategy.name.clone(),
-            why,
+            failure,
         }
     }
 }
@@ -110,7 +110,7 @@ pub fn run(
                     ..
                 }) => {
                     if let Ok(mut failed) = failed.lock() {
-                        failed.push(FailedTrial::new(trial, failure.why));
+                        failed.push(FailedTrial::new(trial, failure.failure));
                     }
                 }
                 Err(error) => {

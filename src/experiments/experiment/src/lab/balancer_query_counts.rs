@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::lab_trial::LabTrial;
-use crate::program_failure::ProgramFailure;
+use crate::program_failure::{Failure, ProgramFailure};
 use crate::trial_outcome::TrialOutcome;
 
 /// Hint for a program that cannot be started on a remote node.
@@ -29,8 +29,7 @@ struct QueryStatus {
     asked: u64,
     late: u64,
     failure: Option<String>,
-    /// Transcript of the messages exchanged with the program. Proxies of earlier versions do not
-    /// report it.
+    /// Transcript of the messages exchanged with the program.
     conversation: Option<String>,
 }
 
@@ -43,12 +42,16 @@ pub fn asked(lab: &LabTrial) -> anyhow::Result<BalancerQueryCounts> {
             longhaul_core::json::from_value(lab.files.instances(node)?)?;
         for queries in services.into_iter().filter_map(|service| service.questions) {
             if let Some(failure) = queries.failure {
-                // Released text: proxies report a failure only as a message.
-                let is_missing = failure.contains("cannot be started") && !lab.files.are_local();
+                let conversation = queries.conversation.unwrap_or_default();
+                // A program that has started has at least been sent the handshake.
+                let is_missing = conversation.is_empty() && !lab.files.are_local();
                 let hint = if is_missing { REMOTE_HINT } else { "" };
                 let failure = ProgramFailure {
-                    why: format!("on {name}: {failure}{hint}"),
-                    conversation: queries.conversation.unwrap_or_default().into_bytes(),
+                    failure: Failure {
+                        message: format!("on {name}: {failure}{hint}"),
+                        ..Failure::setup(failure)
+                    },
+                    conversation: conversation.into_bytes(),
                     errors: String::new(),
                 };
                 return Err(failure.into());

@@ -266,14 +266,19 @@ impl TrialProcess {
 
     /// Returns an error that says `what` happened and quotes the program's last error line.
     pub fn error_with_stderr(&self, what: &str) -> anyhow::Error {
+        let last_line = self
+            .last_error_line()
+            .map_or_default(|line| format!(": {line}"));
+        anyhow::anyhow!("{} {what}{last_line}", self.name)
+    }
+
+    /// Returns the beginning of the last line of the program's standard error.
+    pub fn last_error_line(&self) -> Option<String> {
         let stderr = match &self.ssh_stderr {
             Some(tail) => tail.text(),
             None => std::fs::read_to_string(&self.errors).unwrap_or_default(),
         };
-        let last_line = stderr.lines().last().map_or_else(String::new, |line| {
-            format!(": {}", short(line, MAX_QUOTED_CHARS))
-        });
-        anyhow::anyhow!("{} {what}{last_line}", self.name)
+        Some(short(stderr.lines().last()?, MAX_QUOTED_CHARS))
     }
 
     /// Asks the program to shut down gracefully.

@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 
 use super::page_blocks::{capital, section, table};
 use super::results::RunResults;
-use crate::failure_reason::{is_undecided, reason};
 use crate::lab::fault_tables::{
     FaultRow, OperationCounts, OperationOutcome, OperationRow, RestartRow,
 };
 use crate::plan::TrialId;
 use crate::plural::counted;
+use crate::program_failure::Failure;
 use crate::result_table::{ResultTable, TableRow};
-use crate::run::RunDirectory;
+use crate::run::{DirectoryError, RunDirectory};
 use longhaul_core::sanitize::OneLine;
 use longhaul_report::page::{Block, Cell, CellStyle, DiagramFigure, Section};
 use longhaul_report::plot::{BarKind, Diagram, LaneBar, SwimlaneChart, lanes};
@@ -51,11 +51,10 @@ struct StrategyTrials {
 
 /// The trials that have failed for one reason.
 struct FailureGroup {
-    reason: String,
     count: usize,
     first: TrialId,
-    /// The message of the first trial.
-    message: String,
+    /// The failure of the first trial.
+    failure: Failure,
 }
 
 /// Reads a table of a trial's folder. It is empty if the trial has none.
@@ -84,17 +83,18 @@ impl StrategyTrials {
         }
     }
 
-    fn add_failure(&mut self, id: TrialId, folder: &Path) {
+    fn add_failure(&mut self, id: TrialId, failure: Failure, folder: &Path) {
         self.add_faults(folder);
-        let message = fs::read_to_string(folder.join("failure.txt")).unwrap_or_default();
-        let reason = reason(&message);
-        match self.groups.iter_mut().find(|group| group.reason == reason) {
+        match self
+            .groups
+            .iter_mut()
+            .find(|group| group.failure.reason == failure.reason)
+        {
             Some(group) => group.count += 1,
             None => self.groups.push(FailureGroup {
-                reason,
                 count: 1,
                 first: id,
-                message,
+                failure,
             }),
         }
     }
@@ -127,7 +127,7 @@ impl StrategyTrials {
         let undecided = self
             .groups
             .iter()
-            .filter(|group| is_undecided(&group.message))
+            .filter(|group| group.failure.is_undecided())
             .map(|group| group.count)
             .sum::<usize>();
         let failed = self.failed() - undecided;
@@ -182,7 +182,10 @@ impl StrategyTrials {
 }
 
 impl FailureSummary {
-    pub(super) fn read(directory: &RunDirectory, results: &RunResults) -> Self {
+    pub(super) fn read(
+        directory: &RunDirectory,
+        results: &RunResults,
+    ) -> Result<Self, DirectoryError> {
         let points = &results.description.points;
         let is_single = points.len() == 1 && points[0].topologies.len() == 1;
         let mut failures = Self {
@@ -218,15 +221,17 @@ impl FailureSummary {
             }
         }
         for id in results.metadata.failed.iter().copied().filter(is_own) {
-            if let Some(strategy) = failures.strategy_of(results, id) {
-                strategy.add_failure(id, &directory.failure_folder(id));
+            if let Some(strategy) = failures.strategy_of(results, id)
+                && let Some(failure) = directory.failure(id)?
+            {
+                strategy.add_failure(id, failure, &directory.failure_folder(id));
             }
         }
         let planned = &points[0];
         failures
             .strategies
             .sort_by_key(|strategy| planned.strategy(&strategy.name));
-        failures
+        Ok(failures)
     }
 
     fn strategy_of(&mut self, results: &RunResults, id: TrialId) -> Option<&mut StrategyTrials> {
@@ -263,7 +268,7 @@ impl FailureSummary {
             lines.extend(strategy.evidence(self.noun).map(|line| format!("  {line}")));
             for group in strategy.groups.iter().take(MAX_LISTED) {
                 let FailureGroup { count, first, .. } = group;
-                let reason = OneLine(&group.reason);
+                let reason = OneLine(&group.failure.reason);
                 lines.push(format!("  {count} × {reason} (first: {first})"));
             }
             if let Some(more @ 1..) = strategy.groups.len().checked_sub(MAX_LISTED) {
@@ -281,7 +286,11 @@ impl FailureSummary {
         let lines = self.strategies.iter().map(|strategy| {
             let headline = strategy.headline(self.noun);
             match strategy.groups.first() {
-                Some(group) => format!("{headline}; {} × {}", group.count, OneLine(&group.reason)),
+                Some(group) => format!(
+                    "{headline}; {} × {}",
+                    group.count,
+                    OneLine(&group.failure.reason)
+                ),
                 None => headline,
             }
         });
@@ -305,8 +314,8 @@ impl FailureSummary {
             .map(|(strategy, group)| {
                 vec![
                     Cell::new(&strategy.name, CellStyle::Short),
-                    Cell::plain(&group.reason)
-                        .with_note(group.message.trim().replace("\n  ", "; ")),
+                    Cell::plain(&group.failure.reason)
+                        .with_note(group.failure.message.trim().replace("\n  ", "; ")),
                     Cell::new(group.count.to_string(), CellStyle::Alarm),
                     Cell::new(group.first.to_string(), CellStyle::Short),
                 ]
@@ -331,7 +340,7 @@ impl FailureSummary {
             let names = nodes(id);
             let folder = directory.failure_folder(id);
             let bars = bars(rows(&folder), rows(&folder), &names);
-            let mut message = group.message.lines();
+            let mut message = group.failure.message.lines();
             let picture = SwimlaneChart {
                 title: capital(message.next()?),
                 subtitle: [strategy.name.clone(), format!("trial {id}")]

@@ -203,7 +203,7 @@ pub fn make(directory: &RunDirectory, description: &RunDescription) -> Result<Re
     let judged = verdicts(&results);
     let (mut page, maps, diagram) = document(directory, &results, &judged, record.as_ref())?;
     let mut summary = terminal_summary::summary(&results, &judged);
-    let failures = FailureSummary::read(directory, &results);
+    let failures = FailureSummary::read(directory, &results)?;
     let mut notices = Vec::new();
     if let Some(warning) = directory.known_errors(description).warning("this run") {
         summary.add_warning(&warning);
@@ -255,7 +255,7 @@ pub fn injected(
     description: &RunDescription,
 ) -> Result<Vec<String>, ReportError> {
     let results = results(directory, description, None)?;
-    let failures = FailureSummary::read(directory, &results);
+    let failures = FailureSummary::read(directory, &results)?;
     Ok(if failures.matter(&results) {
         Vec::new()
     } else {

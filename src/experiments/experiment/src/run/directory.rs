@@ -25,13 +25,15 @@ use tempfile::TempDir;
 use super::description::RunDescription;
 use super::error::{DirectoryError, UnusableFolderReason};
 use super::file_operations::{file_error, read, read_json, write_atomic};
-use super::layout::{CONVERSATION, FAILED, OUTLINE, SIMULATED, TRIALS};
+use super::layout::{
+    CONVERSATION, FAILED, FAILURE_MESSAGE, FAILURE_RECORD, OUTLINE, SIMULATED, TRIALS,
+};
 use super::migrate;
 use super::trial_record::{self, CLOCK, program_hash, versions};
 use crate::kind_traits::{Trial, TrialRecord};
 use crate::plan::document::PlanDocument;
 use crate::plan::{PlanOverride, TrialId};
-use crate::program_failure::ProgramFailure;
+use crate::program_failure::{Failure, ProgramFailure};
 use crate::result_table::ResultTable;
 use crate::trial_outcome::TrialOutcome;
 use crate::trials::CampaignMetadata;
@@ -165,7 +167,7 @@ impl RunDirectory {
 
     /// Returns `true` if any trial has finished or failed.
     pub(crate) fn has_attempts(&self) -> bool {
-        [(TRIALS, "trial.json"), (FAILED, "failure.txt")]
+        [(TRIALS, "trial.json"), (FAILED, FAILURE_MESSAGE)]
             .into_iter()
             .any(|(kind, file)| {
                 fs::read_dir(self.path.join(kind))
@@ -194,8 +196,13 @@ impl RunDirectory {
         failure: &ProgramFailure,
     ) -> Result<(), DirectoryError> {
         let folder = self.failure_folder(id);
-        let why = format!("{}\n", failure.why);
-        write_atomic(&folder.join("failure.txt"), why.as_bytes())?;
+        let record = WithFormat {
+            format: formats::FAILURE,
+            document: &failure.failure,
+        };
+        write_atomic(&folder.join(FAILURE_RECORD), record.to_json().as_bytes())?;
+        let message = format!("{failure}\n");
+        write_atomic(&folder.join(FAILURE_MESSAGE), message.as_bytes())?;
         write_atomic(&folder.join("stderr.txt"), failure.errors.as_bytes())?;
         if failure.conversation.is_empty() {
             return Ok(());
@@ -205,7 +212,14 @@ impl RunDirectory {
 
     /// Returns `true` if the last attempt at a trial failed.
     pub fn has_failed(&self, id: TrialId) -> bool {
-        self.failure_folder(id).join("failure.txt").exists()
+        self.failure_folder(id).join(FAILURE_MESSAGE).exists()
+    }
+
+    /// Reads the failure of a trial whose last attempt failed.
+    pub fn failure(&self, id: TrialId) -> Result<Option<Failure>, DirectoryError> {
+        self.has_failed(id)
+            .then(|| migrate::failure(&self.failure_folder(id)))
+            .transpose()
     }
 
     /// Returns the folder for the files of a failed trial.

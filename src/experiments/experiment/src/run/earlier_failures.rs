@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use super::directory::RunDirectory;
 use super::error::DirectoryError;
 use super::file_operations::{copy_file, read_json, write_atomic};
-use super::layout::TRIALS;
-use crate::failure_reason::is_violation;
+use super::layout::{FAILURE_MESSAGE, TRIALS};
 use crate::kind_traits::{Trial, TrialRecord};
 use crate::plan::TrialId;
+use crate::program_failure::{Failure, FailureKind};
 
 /// The file of a finished trial that has the reason of its last failure.
 const EARLIER_FAILURE: &str = "earlier-failure.txt";
@@ -19,14 +19,22 @@ const EARLIER_FAILURE: &str = "earlier-failure.txt";
 const PROGRAM_HASH: &str = "program-hash.txt";
 
 impl RunDirectory {
-    /// Returns the message of a trial that has shown a violation. Such a trial never runs again, as
-    /// a race may not recur.
-    pub fn violation(&self, id: TrialId) -> Option<String> {
+    /// Returns the failure of a trial that has shown a violation. Such a trial never runs again, as
+    /// a race may not recur. A failure that cannot be read counts as one, so that it is not lost.
+    pub fn violation(&self, id: TrialId) -> Option<Failure> {
         [id, self.metadata().original(id)]
             .into_iter()
-            .filter_map(|id| fs::read_to_string(self.failure_folder(id).join("failure.txt")).ok())
-            .find(|message| is_violation(message))
-            .map(|message| message.trim_end().to_owned())
+            .filter_map(|id| {
+                self.failure(id).unwrap_or_else(|error| {
+                    let reason = "the failure cannot be read";
+                    Some(Failure::new(
+                        FailureKind::Violation,
+                        reason,
+                        error.to_string(),
+                    ))
+                })
+            })
+            .find(Failure::is_violation)
     }
 
     /// Records which version of an external program has failed.
@@ -47,7 +55,7 @@ impl RunDirectory {
         id: TrialId,
         folder: &Path,
     ) -> Result<(), DirectoryError> {
-        let reason = folder.join("failure.txt");
+        let reason = folder.join(FAILURE_MESSAGE);
         if !reason.exists() {
             return Ok(());
         }

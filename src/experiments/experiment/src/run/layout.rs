@@ -13,6 +13,12 @@ pub(super) const SIMULATED: &str = "simulated";
 /// Subfolder for the logs of trials whose program failed.
 pub(super) const FAILED: &str = "failed";
 
+/// Name of the file with a failure's message. It is written last, and marks the trial as failed.
+pub(super) const FAILURE_MESSAGE: &str = "failure.txt";
+
+/// Name of the file that stores a `Failure`.
+pub(super) const FAILURE_RECORD: &str = "failure.json";
+
 /// Marks a folder into which a plan is being written, and which may therefore be cleared.
 pub(crate) const STARTING: &str = ".longhaul-starting";
 

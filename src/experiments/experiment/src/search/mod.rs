@@ -17,7 +17,6 @@ use self::shrink::{FailureOracle, FaultList, shrink};
 use crate::campaign::RerunComparison;
 use crate::execute::virtual_time::{RecordingMode, VirtualTimeExecutor};
 use crate::execute::{self, FailedTrial};
-use crate::failure_reason::reason;
 use crate::lab::InterruptedError;
 use crate::lab::fault_tables::{DRAWN, SampledFaults};
 use crate::plan::{FixedFault, TrialId};
@@ -88,7 +87,7 @@ impl FailureInvestigation<'_> {
         (self.steps)(&format!("replaying {}", failed.id));
         let run = self.directory.path();
         let plan = PlanFileCopies::load_plan(run, None, &self.plan.settings)?;
-        self.compare(run, &plan, failed.id, &reason(&failed.why))
+        self.compare(run, &plan, failed.id, &failed.failure.reason)
     }
 
     /// Runs a trial that has failed in the run `original` again.
@@ -120,7 +119,7 @@ impl FailureInvestigation<'_> {
         let mut candidates = CandidateRunner {
             investigation: self,
             id: failed.id,
-            reason: reason(&failed.why),
+            reason: failed.failure.reason.clone(),
             smallest: None,
             trials: 0,
         };
@@ -186,7 +185,10 @@ impl FailureInvestigation<'_> {
         if summary.run == 0 && summary.failed.is_empty() {
             return Err(InterruptedError.into());
         }
-        let reason = summary.failed.first().map(|failed| reason(&failed.why));
+        let reason = summary
+            .failed
+            .first()
+            .map(|failed| failed.failure.reason.clone());
         Ok(TemporaryRun { folder, reason })
     }
 

@@ -6,7 +6,6 @@ use std::sync::atomic::Ordering;
 use super::error::SessionError;
 use super::passes::RunSession;
 use crate::execute::FailedTrial;
-use crate::failure_reason::{is_undecided, reason};
 use crate::lab::InterruptedError;
 use crate::run::RunDirectory;
 use crate::search::{FailureInvestigation, ReplayOutcome, ShrinkOutcome};
@@ -70,8 +69,8 @@ fn distinct(failed: &[FailedTrial], limit: usize) -> Vec<&FailedTrial> {
     let mut seen = BTreeSet::new();
     failed
         .iter()
-        .filter(|trial| !is_undecided(&trial.why))
-        .filter(|trial| seen.insert((&trial.strategy, reason(&trial.why))))
+        .filter(|trial| !trial.failure.is_undecided())
+        .filter(|trial| seen.insert((&trial.strategy, &trial.failure.reason)))
         .take(limit)
         .collect()
 }
@@ -92,17 +91,19 @@ fn findings(
 mod tests {
     use super::*;
     use crate::plan::TrialId;
+    use crate::program_failure::Failure;
+    use crate::program_failure::FailureKind::{Undecided, Violation};
 
     #[test]
     fn first_failure_of_each_strategy_and_reason_is_examined() {
         let failed = [
-            (0, "a", "check order is undecided: too few operations"),
-            (1, "a", "load on n1 failed"),
-            (2, "a", "load on n2 failed"),
-            (3, "b", "load on n1 failed"),
-            (4, "a", "check order failed"),
+            (0, "a", Undecided, "check order is undecided"),
+            (1, "a", Violation, "load failed"),
+            (2, "a", Violation, "load failed"),
+            (3, "b", Violation, "load failed"),
+            (4, "a", Violation, "check order failed"),
         ]
-        .map(|(repetition, strategy, why)| FailedTrial {
+        .map(|(repetition, strategy, kind, reason)| FailedTrial {
             id: TrialId {
                 point: 0,
                 topology: 0,
@@ -110,7 +111,7 @@ mod tests {
                 strategy: 0,
             },
             strategy: strategy.to_owned(),
-            why: why.to_owned(),
+            failure: Failure::new(kind, reason, format!("{reason} in trial {repetition}")),
         });
         assert_eq!(distinct(&failed, 5), [&failed[1], &failed[3], &failed[4]]);
         assert_eq!(distinct(&failed, 1), [&failed[1]]);

@@ -14,7 +14,6 @@ use crate::execute::virtual_time::VirtualTimeExecutor;
 use crate::execute::{
     self, ExecuteError, FailedTrial, LabExecutor, RunSummary, SimulationExecutor, TrialExecutor,
 };
-use crate::failure_reason::is_undecided;
 use crate::kind_traits::Trial;
 use crate::run::{InputDigests, RunDirectory};
 use crate::trial_outcome::TrialOutcome;
@@ -35,8 +34,10 @@ impl TrialExecutor for FailureWatcher<'_> {
             if matches!(error, ExecuteError::Program(_)) {
                 self.progress.ended(&trial.strategy.name);
             }
+            let is_undecided =
+                matches!(error, ExecuteError::Program(program) if program.failure.is_undecided());
             if let Some(stop) = self.stop
-                && !is_undecided(&error.to_string())
+                && !is_undecided
             {
                 stop.store(true, Ordering::Relaxed);
             }

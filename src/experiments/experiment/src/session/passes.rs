@@ -203,11 +203,11 @@ impl<'a> RunSession<'a> {
         }
         let mut violations = Vec::new();
         pending.retain(|trial| {
-            let Some(why) = directory.violation(trial.id) else {
+            let Some(failure) = directory.violation(trial.id) else {
                 return true;
             };
             tracing::debug!(id = %trial.id, "keeping an earlier violation");
-            violations.push(FailedTrial::new(trial, why));
+            violations.push(FailedTrial::new(trial, failure));
             false
         });
         self.kept_violations = violations.len();

@@ -24,7 +24,7 @@ use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::lab::trial_process::{TrialProcess, start_timeout};
 use longhaul_experiment::link_change_event::LinkChangeEvent;
 use longhaul_experiment::plan::PlanErrorKind;
-use longhaul_experiment::program_failure::ProgramFailure;
+use longhaul_experiment::program_failure::{Failure, ProgramFailure};
 use longhaul_experiment::time_scale::TimeScale;
 use longhaul_experiment::trial_outcome::TrialOutcome;
 use longhaul_matrix::DelayMatrix;
@@ -216,7 +216,8 @@ impl ManagerGroup for LabManagers<'_> {
 
     fn reject_event(&mut self, at: Moment, why: &str) -> anyhow::Result<()> {
         let at = at.since(Moment::START);
-        Err(ProgramFailure::new(format!("the event at {at} had no effect: {why}")).into())
+        let message = format!("the event at {at} had no effect: {why}");
+        Err(ProgramFailure::new(Failure::setup(message)).into())
     }
 
     fn leader(&self) -> Option<NodeIndex> {

@@ -14,7 +14,7 @@ use crate::shared_plan_fields::{MAX_DURATION, bounded, unknown};
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::Span;
 use longhaul_core::yaml::{Located, YamlLocation};
-use longhaul_experiment::plan::{LocatedPlanError, ScenarioInput, out_of_range};
+use longhaul_experiment::plan::{LocatedPlanError, out_of_range};
 
 const MILLISECOND: Span = Span::from_millis(1);
 /// By default a trial has up to one fault for each such time, within [`DEFAULT_MAX_COUNT`].
@@ -29,7 +29,6 @@ pub(super) fn limits(
     duration: Span,
     servers: &[LongRunningProgram],
     scope: &EventScope,
-    input: &ScenarioInput,
 ) -> Result<Option<FaultLimits>, LocatedPlanError> {
     let short;
     let document = match value {

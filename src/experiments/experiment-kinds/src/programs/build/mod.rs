@@ -103,7 +103,7 @@ pub(super) fn programs(input: &ScenarioInput) -> Result<ProgramsScenario, PlanBu
         both(commands, rest)?;
     let ((definitions, metrics), (checks, consistency_checks)) = judging;
     let limits = own.faults.as_ref();
-    let faults = limits.map(|at| fault_limits::limits(at, duration, &start, &scope, input));
+    let faults = limits.map(|at| fault_limits::limits(at, duration, &start, &scope));
     let mut built = ProgramsScenario {
         workload: None,
         prepare,

@@ -13,6 +13,7 @@ mod verdict;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use longhaul_experiment::program_failure::FailureKind;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -216,6 +217,15 @@ impl ConsistencyViolation {
                 | Self::FailedLastRead { .. }
                 | Self::NoRecoveryShown
         )
+    }
+
+    /// A history that lacks evidence shows a fault of the test, not of the system.
+    const fn failure_kind(&self) -> FailureKind {
+        match self.rank() {
+            0 | 1 => FailureKind::Violation,
+            2 => FailureKind::Setup,
+            _ => FailureKind::Undecided,
+        }
     }
 
     /// Orders findings: proof of a bug, an outage, missing evidence, and then doubt.

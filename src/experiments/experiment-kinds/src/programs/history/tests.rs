@@ -506,20 +506,21 @@ fn times_that_contradict_the_order_of_a_client_are_noticed() {
 
 #[test]
 fn missing_evidence_is_no_violation_of_the_system() {
-    for finding in [
-        ConsistencyViolation::Unwritten { read: 0 },
-        ConsistencyViolation::NotRecovered { operation: 0 },
-        ConsistencyViolation::Empty,
-        ConsistencyViolation::NoWrite,
-        ConsistencyViolation::NoAdd,
-        ConsistencyViolation::NoRead,
-        ConsistencyViolation::NoFinalRead { write: 0 },
+    use longhaul_experiment::program_failure::FailureKind::{Setup, Undecided, Violation};
+
+    for (finding, kind) in [
+        (ConsistencyViolation::Unwritten { read: 0 }, Violation),
+        (
+            ConsistencyViolation::NotRecovered { operation: 0 },
+            Violation,
+        ),
+        (ConsistencyViolation::Empty, Setup),
+        (ConsistencyViolation::NoWrite, Setup),
+        (ConsistencyViolation::NoAdd, Setup),
+        (ConsistencyViolation::NoRead, Setup),
+        (ConsistencyViolation::NoFinalRead { write: 0 }, Setup),
+        (ConsistencyViolation::NoRecoveryShown, Undecided),
     ] {
-        let message = format!("check linearizable failed: {finding}");
-        assert_eq!(
-            longhaul_experiment::failure_reason::is_violation(&message),
-            finding.rank() < 2,
-            "{message}"
-        );
+        assert_eq!(finding.failure_kind(), kind, "{finding}");
     }
 }

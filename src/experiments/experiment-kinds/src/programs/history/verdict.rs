@@ -9,8 +9,8 @@ use super::{
     OperationAction, Outcome, order, parse,
 };
 use longhaul_core::sanitize::excerpt;
-use longhaul_experiment::failure_reason::UNDECIDED;
 use longhaul_experiment::lab::fault_tables::{OperationCounts, OperationOutcome, OperationRow};
+use longhaul_experiment::program_failure::Failure;
 
 /// Maximum distance of an operation from the start of the load, in seconds.
 const MAX_DISTANCE_S: f64 = 1e7;
@@ -351,9 +351,14 @@ impl History {
 
     /// Returns the message of a verdict, or `None` for a pass.
     pub fn describe(&self, verdict: &HistoryVerdict) -> Option<String> {
+        Some(self.failure(verdict)?.message)
+    }
+
+    /// Returns the failure of a verdict, or `None` for a pass.
+    pub fn failure(&self, verdict: &HistoryVerdict) -> Option<Failure> {
         let (check, first) = verdict.0.first()?;
         let outcome = if first.is_undecided() {
-            UNDECIDED
+            "is undecided"
         } else {
             "failed"
         };
@@ -362,7 +367,8 @@ impl History {
             Some(precondition) if self.start.is_none() => precondition.to_owned(),
             _ => check.to_string(),
         };
-        let mut text = format!("check {name} {outcome}: {first}");
+        let reason = format!("check {name} {outcome}: {first}");
+        let mut text = reason.clone();
         if self.start.is_some() && matches!(first, ConsistencyViolation::Empty) {
             text.push_str("; clients must write history.jsonl into {results}");
         }
@@ -387,7 +393,7 @@ impl History {
         if first.rank() == 0 {
             let _ = write!(text, "; {} marked as offending", marked.len());
         }
-        Some(text)
+        Some(Failure::new(first.failure_kind(), reason, text))
     }
 
     /// Returns the time from which rows count.
@@ -503,8 +509,11 @@ mod tests {
         assert_eq!(judge(&format!("{start} read [1] 7 8 ok 0 1 1"), None), "");
         for (rest, expected) in [
             ("", "missing on 1"),
-            ("read [1] 7 8 ok 0 1 1; read null 7 8 fail 0 4 4", UNDECIDED),
-            ("read null 7 8 fail 0 1 1", UNDECIDED),
+            (
+                "read [1] 7 8 ok 0 1 1; read null 7 8 fail 0 4 4",
+                "is undecided",
+            ),
+            ("read null 7 8 fail 0 1 1", "is undecided"),
             ("read [1,2] 7 8 ok 0 1 1", "differ between nodes"),
         ] {
             let found = judge(&format!("{start}{rest}"), None);

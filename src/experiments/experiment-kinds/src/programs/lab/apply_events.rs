@@ -9,7 +9,7 @@ use super::running_program::RunningProgram;
 use crate::programs::events::{ActionKind, ProgramEvent, TimelineEvent};
 use longhaul_core::topology::NodeIndex;
 use longhaul_experiment::lab::lab_trial::LabTrial;
-use longhaul_experiment::program_failure::ProgramFailure;
+use longhaul_experiment::program_failure::{Failure, FailureKind, ProgramFailure};
 
 impl<'a> TrialProcesses<'a> {
     pub(super) fn apply(&mut self, lab: &LabTrial, change: &TimelineEvent) -> anyhow::Result<()> {
@@ -60,11 +60,20 @@ impl<'a> TrialProcesses<'a> {
         }
         let Some(mut service) = self.services.remove(&(action.program, node)) else {
             let program = &self.plan.start[action.program];
-            bail!(ProgramFailure::new(format!(
+            let reason = format!(
+                "{kind} {} had no effect: the program had ended",
+                program.name
+            );
+            let message = format!(
                 "{kind} {} on {} had no effect: the program had ended; its log is {}",
                 program.name,
                 self.environment.names[node],
                 self.environment.log(&program.command, node).display()
+            );
+            bail!(ProgramFailure::new(Failure::new(
+                FailureKind::Setup,
+                reason,
+                message
             )));
         };
         if let Some(timer) = &mut service.restart {

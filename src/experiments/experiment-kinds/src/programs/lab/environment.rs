@@ -241,10 +241,21 @@ impl TrialEnvironment {
         command: &NodeCommand,
         node: NodeIndex,
     ) -> String {
+        self.last_line(lab, command, node)
+            .map_or_default(|line| format!("; its last output: {line}"))
+    }
+
+    /// Returns the beginning of the last line that a program has printed.
+    pub(super) fn last_line(
+        &self,
+        lab: &LabTrial,
+        command: &NodeCommand,
+        node: NodeIndex,
+    ) -> Option<String> {
         self.output(lab, command, node)
             .lines()
             .rfind(|line| !line.trim().is_empty())
-            .map_or_default(|line| format!("; its last output: {}", short(line, MAX_QUOTED_CHARS)))
+            .map(|line| short(line, MAX_QUOTED_CHARS))
     }
 
     /// Returns the node with this name or IPv4 address.

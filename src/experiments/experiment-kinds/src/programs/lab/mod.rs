@@ -42,7 +42,7 @@ use longhaul_experiment::lab::fault_tables::{OperationOutcome, OperationRow, Res
 use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::lab::trial_programs::LEAD;
 use longhaul_experiment::plan::PlanErrorKind;
-use longhaul_experiment::program_failure::ProgramFailure;
+use longhaul_experiment::program_failure::{Failure, FailureKind, ProgramFailure, generalized};
 use longhaul_experiment::result_table::{FixedDecimals, TableRow};
 use longhaul_experiment::time_scale::TimeScale;
 use longhaul_experiment::trial_outcome::TrialOutcome;
@@ -246,10 +246,10 @@ impl<'a> TrialProcesses<'a> {
                 code,
             };
             if service.is_crash(code) {
-                let output = self
+                let last_line = self
                     .environment
-                    .last_output(lab, &service.command, instance.1);
-                return Err(self.crashed(lab, end, &output).into());
+                    .last_line(lab, &service.command, instance.1);
+                return Err(self.crashed(lab, end, last_line.as_deref()).into());
             }
             self.ended.insert(instance);
             self.ends.push(end);
@@ -257,20 +257,37 @@ impl<'a> TrialProcesses<'a> {
         Ok(())
     }
 
-    fn crashed(&mut self, lab: &LabTrial, end: UnexpectedExitRow, output: &str) -> ProgramFailure {
+    fn crashed(
+        &mut self,
+        lab: &LabTrial,
+        end: UnexpectedExitRow,
+        last_line: Option<&str>,
+    ) -> ProgramFailure {
         let UnexpectedExitRow {
             program,
             node,
             at_s,
             code,
         } = end;
-        let signal = Signal::try_from(code - 128).map(|signal| format!(" ({signal})"));
-        let what = format!(
-            "{program} on {node} has ended by itself with exit code {code}{}",
-            signal.unwrap_or_default()
+        let signal = Signal::try_from(code - 128).ok();
+        let ending = format!(
+            "has ended by itself with exit code {code}{}",
+            signal.map_or_default(|signal| format!(" ({signal})"))
         );
+        let what = format!("{program} on {node} {ending}");
         lab.log(&what);
-        let failure = ProgramFailure::new(format!("{what}\n  at {at_s:.3} s{output}"));
+
+        // The last output of a server names the cause, unless a signal has surprised it.
+        let cause = match (signal, last_line) {
+            (None | Some(Signal::SIGABRT), Some(line)) => format!(": {}", generalized(line)),
+            _ => String::new(),
+        };
+        let output = last_line.map_or_default(|line| format!("; its last output: {line}"));
+        let failure = ProgramFailure::new(Failure::new(
+            FailureKind::Violation,
+            format!("{program} {ending}{cause}"),
+            format!("{what}\n  at {at_s:.3} s{output}"),
+        ));
         self.crash = Some(OperationRow {
             node,
             what,
@@ -288,7 +305,9 @@ impl<'a> TrialProcesses<'a> {
         for (command, may_fail) in &mut self.commands {
             match command.ended()? {
                 Some(0) => {}
-                Some(code) if !*may_fail => return Err(command.exit_error(code)),
+                Some(code) if !*may_fail => {
+                    return Err(command.exit_error(code, FailureKind::Setup));
+                }
                 _ => have_succeeded = false,
             }
         }
@@ -302,7 +321,7 @@ impl<'a> TrialProcesses<'a> {
             match load.ended()? {
                 None => have_ended = false,
                 Some(0) => {}
-                Some(code) => return Err(load.exit_error(code)),
+                Some(code) => return Err(load.exit_error(code, FailureKind::Violation)),
             }
         }
         Ok(have_ended)
@@ -347,10 +366,16 @@ impl<'a> TrialProcesses<'a> {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                bail!(ProgramFailure::new(format!(
+                let message = format!(
                     "a load still runs {} s after the duration of the plan; make it stop in time, \
                      for example by passing it {{duration}}",
                     LOAD_GRACE.as_secs()
+                );
+                let reason = "a load still runs after the duration of the plan";
+                bail!(ProgramFailure::new(Failure::new(
+                    FailureKind::Setup,
+                    reason,
+                    message
                 )));
             }
             self.wait(Duration::MAX);

@@ -12,7 +12,7 @@ use super::running_program::{RunningProgram, TICK};
 use crate::programs::history::{History, MAX_BYTES};
 use crate::programs::metric_definition::LOAD_GRACE;
 use longhaul_experiment::lab::lab_trial::LabTrial;
-use longhaul_experiment::program_failure::ProgramFailure;
+use longhaul_experiment::program_failure::{Failure, FailureKind, ProgramFailure};
 
 impl TrialProcesses<'_> {
     /// Runs the commands of `check` in order, by default on the first node.
@@ -41,11 +41,8 @@ impl TrialProcesses<'_> {
             self.note_ends(lab)?;
             match check.ended()? {
                 Some(0) => return Ok(()),
-                Some(code) => return Err(check.exit_error(code)),
-                None if Instant::now() > deadline => bail!(ProgramFailure::new(format!(
-                    "{} still runs after {LOAD_GRACE:?}",
-                    check.name()
-                ))),
+                Some(code) => return Err(check.exit_error(code, FailureKind::Violation)),
+                None if Instant::now() > deadline => bail!(check.timeout_failure(LOAD_GRACE)),
                 None => std::thread::sleep(TICK),
             }
         }
@@ -58,9 +55,9 @@ pub(super) fn read_history(environment: &TrialEnvironment) -> anyhow::Result<His
     let mut bytes = 0;
     for (client, name, file) in environment.histories()? {
         let invalid = |problem: String| {
-            ProgramFailure::new(format!(
+            ProgramFailure::new(Failure::setup(format!(
                 "a history is invalid\n  {client}/{name}: {problem}"
-            ))
+            )))
         };
         bytes += file.metadata()?.len();
         if bytes > MAX_BYTES {

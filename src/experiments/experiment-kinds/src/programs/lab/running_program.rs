@@ -15,7 +15,7 @@ use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::lab::trial_process::{
     EVENT_TICK, EVENT_TIMEOUT, MAX_QUOTED_CHARS, TrialProcess,
 };
-use longhaul_experiment::program_failure::ProgramFailure;
+use longhaul_experiment::program_failure::{Failure, FailureKind, ProgramFailure, generalized};
 use longhaul_jobs::remote_programs::RemoteProgramConnections;
 use longhaul_netns::program::{
     HOLD_COMMAND, NOT_FOUND, PAUSE, ProgramConfig, RESUME, SHUT_DOWN, StateReport,
@@ -37,6 +37,8 @@ const KILLED: [i32; 2] = [128 + 9, 128 + 15];
 pub(super) struct RunningProgram<'a> {
     /// Display name, such as `etcd on a`.
     name: String,
+    /// The name without the node.
+    program: String,
     supervisor: ProgramSupervisor<'a>,
     /// The exit code, once the program has exited.
     code: Option<i32>,
@@ -109,6 +111,7 @@ impl<'a> RunningProgram<'a> {
         };
         Ok(Self {
             name,
+            program: command.name.clone(),
             supervisor,
             code: None,
             last_line: String::new(),
@@ -128,10 +131,6 @@ impl<'a> RunningProgram<'a> {
             Some(holders) => TrialProcess::wait_for_any(holders.into_iter(), timeout.min(MAX_WAIT)),
             None => std::thread::sleep(timeout.min(TICK)),
         }
-    }
-
-    pub(super) fn name(&self) -> &str {
-        &self.name
     }
 
     /// Returns the exit code once all of the program's processes have exited.
@@ -200,7 +199,7 @@ impl<'a> RunningProgram<'a> {
                 | (ActionKind::Start | ActionKind::Continue, _, Some(StateReport::Running)) => {
                     return Ok(());
                 }
-                (_, Some(code), _) => return Err(self.exit_error(code)),
+                (_, Some(code), _) => return Err(self.exit_error(code, FailureKind::Setup)),
                 _ => {}
             }
             ensure!(
@@ -215,17 +214,41 @@ impl<'a> RunningProgram<'a> {
 
     /// Returns the error for an exit with `code`. The error fails only this trial rather than the
     /// whole run, unless the node cannot start the program at all.
-    pub(super) fn exit_error(&self, code: i32) -> anyhow::Error {
+    pub(super) fn exit_error(&self, code: i32, kind: FailureKind) -> anyhow::Error {
         let error = self.describe_exit(code);
         if NOT_RUN.contains(&code) {
             return error;
         }
         let mut message = error.to_string();
-        if message.contains("No such file") {
+        let last_line = self.last_line();
+        if last_line
+            .as_ref()
+            .is_some_and(|line| line.contains("No such file"))
+        {
             message +=
                 "\n  nodes get the files that a command names; list any others under its `files`";
         }
-        ProgramFailure::new(message).into()
+        let reason = format!(
+            "{} has ended with exit code {code}{}",
+            self.program,
+            last_line.map_or_default(|line| format!(": {}", generalized(&line)))
+        );
+        ProgramFailure::new(Failure::new(kind, reason, message)).into()
+    }
+
+    /// Returns the failure of a program that has not exited within `limit`.
+    pub(super) fn timeout_failure(&self, limit: Duration) -> ProgramFailure {
+        let [reason, message] =
+            [&self.program, &self.name].map(|name| format!("{name} still runs after {limit:?}"));
+        ProgramFailure::new(Failure::new(FailureKind::Setup, reason, message))
+    }
+
+    fn last_line(&self) -> Option<String> {
+        match &self.supervisor {
+            ProgramSupervisor::Local(program) => program.last_error_line(),
+            ProgramSupervisor::Remote(..) if self.last_line.is_empty() => None,
+            ProgramSupervisor::Remote(..) => Some(short(&self.last_line, MAX_QUOTED_CHARS)),
+        }
     }
 
     /// Fails if `code` means that the node cannot start the program at all.
@@ -241,10 +264,7 @@ impl<'a> RunningProgram<'a> {
             ProgramSupervisor::Local(program) => return program.error_with_stderr(&what),
             ProgramSupervisor::Remote(programs, id) => (programs, *id),
         };
-        let last_line = match self.last_line.as_str() {
-            "" => String::new(),
-            last_line => format!(": {}", short(last_line, MAX_QUOTED_CHARS)),
-        };
+        let last_line = self.last_line().map_or_default(|line| format!(": {line}"));
         let advice = match (code, programs.borrow().place(id).plain) {
             (NOT_FOUND, true) => format!("; {MISSING_IN_IMAGE}"),
             (NOT_FOUND, false) => format!("; {MISSING_ON_HOST}"),

@@ -11,7 +11,7 @@ use crate::programs::events::ActionKind;
 use crate::programs::node_command::{NodeCommand, ReadinessCheck, ReadyCondition};
 use longhaul_core::topology::NodeIndex;
 use longhaul_experiment::lab::lab_trial::LabTrial;
-use longhaul_experiment::program_failure::ProgramFailure;
+use longhaul_experiment::program_failure::{Failure, FailureKind, ProgramFailure, generalized};
 
 /// Longest interval between runs of a readiness command.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -61,7 +61,7 @@ impl<'a> TrialProcesses<'a> {
                     std::thread::sleep(TICK);
                 }
                 if let Some(code) = running.ended()?.filter(|code| *code != 0) {
-                    return Err(running.exit_error(code));
+                    return Err(running.exit_error(code, FailureKind::Setup));
                 }
             }
         }
@@ -95,7 +95,7 @@ impl<'a> TrialProcesses<'a> {
         self.restart_failed(lab)?;
         for service in self.services.values_mut() {
             if let Some(code) = service.final_exit()? {
-                return Err(service.exit_error(code));
+                return Err(service.exit_error(code, FailureKind::Setup));
             }
         }
         Ok(())
@@ -191,7 +191,13 @@ impl<'a> ReadinessWait<'a> {
                 ReadyCondition::Log(_) => "that it prints the text of `ready.log`".to_owned(),
                 ReadyCondition::Run(_) => "the command of `ready.run`".to_owned(),
             };
-            bail!(ProgramFailure::new(format!(
+            let reason = format!(
+                "{} is not ready within {}{}",
+                service.name,
+                self.readiness.within,
+                generalized(first.why.lines().next().unwrap_or_default())
+            );
+            let message = format!(
                 "{} is not ready on {} within {}{}; its log is {}; check {condition}, or raise \
                  `ready.within`",
                 service.name,
@@ -202,6 +208,11 @@ impl<'a> ReadinessWait<'a> {
                     .environment
                     .log(&service.command, first.node)
                     .display()
+            );
+            bail!(ProgramFailure::new(Failure::new(
+                FailureKind::Setup,
+                reason,
+                message
             )));
         }
         Ok(false)
@@ -253,7 +264,7 @@ impl<'a> ReadinessAttempt<'a> {
             None => Ok(false),
             Some(0) => Ok(true),
             Some(code) => {
-                self.why = format!(": {}", running.exit_error(code));
+                self.why = format!(": {}", running.exit_error(code, FailureKind::Setup));
                 self.running = None;
                 self.failures += 1;
                 self.next =

@@ -19,7 +19,7 @@ use longhaul_experiment::lab::fault_tables::{
 };
 use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::plan::FixedFault;
-use longhaul_experiment::program_failure::ProgramFailure;
+use longhaul_experiment::program_failure::{Failure, ProgramFailure};
 use longhaul_experiment::result_table::ResultTable;
 use longhaul_experiment::trial_outcome::TrialOutcome;
 
@@ -233,10 +233,10 @@ impl<'a> TrialRun<'a> {
         environment: &TrialEnvironment,
         lab: &LabTrial,
     ) -> anyhow::Result<()> {
-        let mut messages = Vec::from_iter(self.failed_check.take().map(|failure| failure.why));
+        let mut failures = Vec::from_iter(self.failed_check.take().map(|check| check.failure));
         if !self.plan.consistency_checks.is_empty() {
             let (history, verdict) = self.history.insert(self.check_history(environment)?);
-            if let Some(mut message) = history.describe(verdict) {
+            if let Some(mut failure) = history.failure(verdict) {
                 let adapters = self.plan.workload.iter().map(|workload| &workload.adapter);
                 let mut errors = adapters.flat_map(|adapter| {
                     environment
@@ -244,29 +244,26 @@ impl<'a> TrialRun<'a> {
                         .into_iter()
                         .map(|node| environment.last_output(lab, adapter, node))
                 });
-                message.extend(
+                failure.message.extend(
                     errors
                         .find(|output| !output.is_empty())
                         .map(|output| format!("\n  the workload has logged errors{output}")),
                 );
-                messages.insert(
-                    if verdict.is_undecided() {
-                        messages.len()
-                    } else {
-                        0
-                    },
-                    message,
-                );
+                let position = if failure.is_undecided() {
+                    failures.len()
+                } else {
+                    0
+                };
+                failures.insert(position, failure);
             }
             self.injector
                 .caveats
                 .extend(history.caveats(&self.plan.consistency_checks));
         }
-        anyhow::ensure!(
-            messages.is_empty(),
-            ProgramFailure::new(messages.join("\n  also, "))
-        );
-        Ok(())
+        match failures.into_iter().reduce(|first, next| first.and(&next)) {
+            Some(failure) => Err(ProgramFailure::new(failure).into()),
+            None => Ok(()),
+        }
     }
 
     fn judge(
@@ -276,7 +273,7 @@ impl<'a> TrialRun<'a> {
     ) -> anyhow::Result<TrialOutcome> {
         self.require_checks(environment, lab)?;
         let mut outcome = outcome(self.plan, environment)
-            .map_err(|error| ProgramFailure::new(format!("{error:#}")))?;
+            .map_err(|error| ProgramFailure::new(Failure::setup(format!("{error:#}"))))?;
         if !self.ends.is_empty() {
             outcome
                 .tables

@@ -149,6 +149,18 @@ pub struct JobStatus {
     pub unread: Vec<String>,
     /// Possible reasons for missing trials.
     pub(super) notes: Vec<String>,
+    /// The name of the log of the first shard that has ended with an error.
+    pub(super) error_log: Option<String>,
+}
+
+impl JobStatus {
+    /// Records that the shard with this log has exited. The code 1 means that trials have failed,
+    /// and one above 128 that the shard was killed.
+    pub(super) fn add_exit(&mut self, log: String, code: i32) {
+        if (2..=128).contains(&code) {
+            self.error_log.get_or_insert(log);
+        }
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -247,7 +259,7 @@ impl SubmittedJob {
         let (directory, description) = RunDirectory::existing(&self.run)?;
         Ok(MergeSummary {
             missing: missing_trials(&directory, &description),
-            notes: Vec::new(),
+            ..MergeSummary::default()
         })
     }
 
@@ -255,6 +267,7 @@ impl SubmittedJob {
     /// only copy of some results. The shard logs are kept.
     pub fn collect(self, status: JobStatus) -> Result<MergeSummary, EngineError> {
         let mut summary = self.merge()?;
+        summary.error_log = status.error_log.map(|name| Path::new(LOGS).join(name));
         if !summary.missing.is_empty() {
             summary
                 .notes
@@ -268,7 +281,7 @@ impl SubmittedJob {
             .notes
             .extend(status.unread.into_iter().take(MAX_NOTES));
         summary.notes.push(format!(
-            "job {} stays in the cluster; `--resume --on {}` tries once more to fetch its results \
+            "job {} stays in the cluster; `--resume --engine {}` tries once more to fetch its results \
              and then deletes the job",
             self.handle.id,
             self.engine.name()

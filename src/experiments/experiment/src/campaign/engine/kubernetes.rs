@@ -298,7 +298,7 @@ impl<'a> ShardPod<'a> {
 
     fn follow_exited(&self, status: &mut JobStatus) -> Result<bool, EngineError> {
         let name = format!("shard-{}-{}.log", self.number, self.pod.metadata.name);
-        let log = self.job.run.join(LOGS).join(name);
+        let log = self.job.run.join(LOGS).join(&name);
         if !log.exists() {
             write_atomic(&log, self.fetch_by_log()?.as_bytes())?;
         }
@@ -307,6 +307,7 @@ impl<'a> ShardPod<'a> {
             .termination(CONTAINER)
             .filter(|end| end.exit_code != 0)
         {
+            status.add_exit(name, failure.exit_code);
             status.notes.push(format!(
                 "shard {} exited with code {} ({})",
                 self.number, failure.exit_code, failure.reason

@@ -19,10 +19,9 @@ mod slurm_output;
 
 pub use job::{EngineError, JobEngine, JobHandle, JobRequest, JobStatus, SubmittedJob};
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use self::job::{JobRecord, LOGS, RECORD, UNREAD};
+use self::job::{JobRecord, RECORD, UNREAD};
 use crate::run::{DirectoryError, file_error, migrate};
 use longhaul_kubernetes::kubectl::Kubectl;
 
@@ -63,23 +62,4 @@ impl SubmittedJob {
             kubectl: kubectl.clone(),
         }))
     }
-}
-
-/// Returns the path of the first shard log that contains an error, and the last error in that log.
-pub fn first_error(run: &Path) -> Option<(PathBuf, String)> {
-    let mut logs: Vec<PathBuf> = fs::read_dir(run.join(LOGS))
-        .ok()?
-        .flatten()
-        .map(|entry| entry.path())
-        .collect();
-    logs.sort();
-    logs.into_iter().find_map(|log| {
-        let text = fs::read_to_string(&log).ok()?;
-        // Released text: the log is the output of whichever version ran the shard.
-        let error = text
-            .lines()
-            .rev()
-            .find(|line| line.contains("error:") || line.starts_with("trial "))?;
-        Some((log, error.to_owned()))
-    })
 }

@@ -6,10 +6,10 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
-use std::{env, io};
+use std::{env, fs, io};
 
 use nix::unistd::getuid;
 
@@ -85,13 +85,16 @@ impl JobEngine for SlurmEngine {
             listed => listed,
         };
         if have_shards_ended(job)? {
-            return Ok(status(&listed.ok().flatten().unwrap_or_default()));
+            return Ok(final_status(
+                job,
+                &listed.ok().flatten().unwrap_or_default(),
+            ));
         }
         job.check_origin(|| origin(&job.handle.scope))?;
         match listed? {
-            Some(tasks) if !tasks.is_empty() => Ok(status(&tasks)),
+            Some(tasks) if !tasks.is_empty() => Ok(final_status(job, &tasks)),
             // Slurm forgets a job some minutes after its end.
-            None if job.handle.origin.is_some() => Ok(JobStatus::default()),
+            None if job.handle.origin.is_some() => Ok(final_status(job, &[])),
             _ => Err(EngineError::Unlisted),
         }
     }
@@ -141,7 +144,25 @@ fn have_shards_ended(job: &SubmittedJob) -> Result<bool, EngineError> {
     let Some(shards) = job.handle.shards else {
         return Ok(job.has_tried_all_trials()?);
     };
-    Ok((1..=shards).all(|shard| job.run.join(format!("{SHARDS}/{shard}.ended")).exists()))
+    Ok((1..=shards).all(|shard| end_mark(job, shard).exists()))
+}
+
+/// Returns the file into which a shard writes its exit code.
+fn end_mark(job: &SubmittedJob, shard: usize) -> PathBuf {
+    job.run.join(format!("{SHARDS}/{shard}.ended"))
+}
+
+/// Returns the status of a job that has ended, with the exit codes of its shards.
+fn final_status(job: &SubmittedJob, tasks: &[ArrayTask]) -> JobStatus {
+    let mut status = status(tasks);
+    for shard in 1..=job.handle.shards.unwrap_or(0) {
+        if let Ok(mark) = fs::read_to_string(end_mark(job, shard))
+            && let Ok(code) = mark.trim().parse()
+        {
+            status.add_exit(format!("shard-{shard}.log"), code);
+        }
+    }
+    status
 }
 
 /// Describes the cluster and the user, since Slurm may hide the jobs of other users.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::program_failure::ProgramFailure;
 use crate::result_table::ResultTable;
 use crate::trial_outcome::TrialOutcome;
 
@@ -21,11 +22,7 @@ pub(super) struct GuestRequest {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum GuestResponse {
     Done(TransferredOutcome),
-    ProgramFailed {
-        why: String,
-        conversation: Vec<u8>,
-        errors: String,
-    },
+    ProgramFailed(ProgramFailure),
     Failed(String),
 }
 

@@ -52,11 +52,7 @@ pub fn main(request: &str) -> anyhow::Result<()> {
     executor.records = request.records;
     let answer = match executor.execute(&trial) {
         Ok(outcome) => GuestResponse::Done(outcome.into()),
-        Err(ExecuteError::Program(failure)) => GuestResponse::ProgramFailed {
-            why: failure.why,
-            conversation: failure.conversation,
-            errors: failure.errors,
-        },
+        Err(ExecuteError::Program(failure)) => GuestResponse::ProgramFailed(*failure),
         Err(error) => {
             // Logs that stay in the working folder would be lost with the guest.
             let logs = folder.join(lab_executor::WORK).join(KEPT);

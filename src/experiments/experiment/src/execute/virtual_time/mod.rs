@@ -20,7 +20,7 @@ use super::runner::{ExecuteError, TrialExecutor, failed};
 use crate::kind_traits::{RealProcessScenario, Trial};
 use crate::lab::packet_and_log_recorder;
 use crate::plan::TrialId;
-use crate::program_failure::ProgramFailure;
+use crate::program_failure::{Failure, ProgramFailure};
 use crate::run::{InputDigests, RunDirectory, write_atomic};
 use crate::time_scale::TimeScale;
 use crate::trial_outcome::TrialOutcome;
@@ -119,7 +119,7 @@ impl<'a> VirtualTimeExecutor<'a> {
             self.stop,
         ) {
             Err(error @ (UmlError::Spinning(_) | UmlError::TimeLimit(_))) => {
-                bail!(ProgramFailure::new(error.to_string()))
+                bail!(ProgramFailure::new(Failure::setup(error.to_string())))
             }
             finished => finished?,
         };
@@ -145,15 +145,11 @@ impl<'a> VirtualTimeExecutor<'a> {
                 outcome.caveats.extend(finished.caveats.iter().cloned());
                 Ok(outcome)
             }
-            GuestResponse::ProgramFailed {
-                why,
-                conversation,
-                errors,
-            } => bail!(ProgramFailure {
-                why: explain(trial, &folder, &finished, &why),
-                conversation,
-                errors
-            }),
+            GuestResponse::ProgramFailed(mut program) => {
+                let message = &mut program.failure.message;
+                *message = explain(trial, &folder, &finished, message);
+                bail!(program)
+            }
             GuestResponse::Failed(why) => bail!(explain(trial, &folder, &finished, &why)),
         }
     }

@@ -13,10 +13,12 @@
 //! Resuming or merging adds today's files to such a run, so each file is converted by itself.
 
 mod description;
+mod failure;
 mod job;
 mod outline;
 
 pub(super) use description::{comparable, description, has_damage, has_jitter, has_rates};
+pub(super) use failure::failure;
 pub(crate) use job::job_record;
 pub(super) use outline::{can_check_trial, outline, resumed_outline};
 pub(crate) use outline::{can_check_trials, comparable_outlines};

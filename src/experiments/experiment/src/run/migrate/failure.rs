@@ -1,14 +1,34 @@
-//! Groups the failures of trials by their reason. Performs no I/O.
+//! Derives the kind and the reason of a failure, for which runs up to 0.8.0 have only a message.
 
-/// The words after a check's name if it has shown neither that the system is right nor wrong.
-pub const UNDECIDED: &str = "is undecided";
+use std::path::Path;
+
+use crate::program_failure::{Failure, FailureKind, generalized};
+use crate::run::error::DirectoryError;
+use crate::run::file_operations::{read, read_json};
+use crate::run::layout::{FAILURE_MESSAGE, FAILURE_RECORD};
+
+/// Reads the failure in the folder of a failed trial.
+pub(in crate::run) fn failure(folder: &Path) -> Result<Failure, DirectoryError> {
+    let record = folder.join(FAILURE_RECORD);
+    if record.exists() {
+        return read_json(&record);
+    }
+    let message = read(&folder.join(FAILURE_MESSAGE))?;
+    let kind = if is_violation(&message) {
+        FailureKind::Violation
+    } else if is_undecided(&message) {
+        FailureKind::Undecided
+    } else {
+        FailureKind::Setup
+    };
+    Ok(Failure::new(kind, reason(&message), message.trim_end()))
+}
 
 /// Returns `true` for the message of a trial that has not passed, but is no failure of the system.
-// Released text: `FailedTrial` and saved runs hold only the message of a failure.
-pub fn is_undecided(message: &str) -> bool {
-    message
-        .split_once(": ")
-        .is_some_and(|(subject, _)| subject.starts_with("check ") && subject.ends_with(UNDECIDED))
+fn is_undecided(message: &str) -> bool {
+    message.split_once(": ").is_some_and(|(subject, _)| {
+        subject.starts_with("check ") && subject.ends_with("is undecided")
+    })
 }
 
 /// Parts of the messages of built-in checks that had nothing to judge.
@@ -20,8 +40,7 @@ const MISSING_EVIDENCE: [&str; 3] = [
 
 /// Returns `true` for a failure of the system under test: a check or a load has failed, or a server
 /// has crashed. Other failures are those of the set-up, and may be tried again.
-// Released text: see `is_undecided`.
-pub fn is_violation(message: &str) -> bool {
+fn is_violation(message: &str) -> bool {
     message.split("\n  also, ").any(|part| {
         let line = part.lines().next().unwrap_or_default();
         let (subject, detail) = line.split_once(": ").unwrap_or((line, ""));
@@ -40,8 +59,7 @@ pub fn is_violation(message: &str) -> bool {
 
 /// Reduces the message of a failure to what the failures with the same cause have in common: all
 /// words of its program, but no nodes, numbers, lists or advice.
-// Released text: see `is_undecided`.
-pub fn reason(message: &str) -> String {
+fn reason(message: &str) -> String {
     let mut line = message.lines().next().unwrap_or_default();
     if !line.contains(" has ended with ") {
         line = line.split("; ").next().unwrap_or_default();
@@ -58,28 +76,9 @@ pub fn reason(message: &str) -> String {
         .split_once(": ")
         .or(last_words.map(|words| (line, words)))
     {
-        Some((subject, detail)) => format!(
-            "{}: {}",
-            without_nodes(subject),
-            without_numbers(&without_lists(&without_folder(detail)))
-        ),
+        Some((subject, detail)) => format!("{}: {}", without_nodes(subject), generalized(detail)),
         None => without_nodes(line),
     }
-}
-
-/// Replaces the content of brackets with `N` if it has numbers. A long list may lack its end.
-fn without_lists(text: &str) -> String {
-    let parts = text
-        .split_inclusive([']', '}'])
-        .map(|part| match part.split_once(['[', '{']) {
-            Some((before, list))
-                if list.contains(|c: char| c.is_ascii_digit()) && !list.contains(':') =>
-            {
-                format!("{before}[N]")
-            }
-            _ => part.to_owned(),
-        });
-    parts.collect()
 }
 
 fn without_nodes(text: &str) -> String {
@@ -93,32 +92,6 @@ fn without_nodes(text: &str) -> String {
         }
     }
     kept.join(" ")
-}
-
-/// Removes the random part from the paths of a trial's folders, such as `{scratch}`.
-fn without_folder(text: &str) -> String {
-    const PREFIX: &str = "/lhrun";
-    let mut parts = text.split(PREFIX);
-    let mut result = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        result.extend([PREFIX, part.trim_start_matches(char::is_alphanumeric)]);
-    }
-    result
-}
-
-/// Replaces each number, and each list of numbers, with `N`.
-fn without_numbers(text: &str) -> String {
-    let mut result = String::new();
-    let mut rest = text;
-    while let Some(start) = rest.find(|c: char| c.is_ascii_digit()) {
-        result.extend([&rest[..start], "N"]);
-        rest = &rest[start..];
-        let run = rest
-            .find(|c: char| !c.is_ascii_digit() && !"., ".contains(c))
-            .unwrap_or(rest.len());
-        rest = &rest[rest[..run].trim_end_matches(['.', ',', ' ']).len()..];
-    }
-    result + rest
 }
 
 #[cfg(test)]
