@@ -8,6 +8,7 @@
 //! a rate or the impairment [keeps the order](Impairment::keep_order).
 
 mod display;
+mod error;
 mod segments;
 mod serialized;
 mod setters;
@@ -22,6 +23,7 @@ use super::{
     LossModel, NetemOptions, NetemProbability, NetemRate, QueueConfig, Route, TABLE_SCALE,
     limit_for,
 };
+pub use error::{ImpairmentError, ImpairmentField};
 use longhaul_core::units::{Delay, Probability, Rate, Span};
 
 /// Maximum jitter that the kernel's arithmetic supports: 2^31 − 1 ns.
@@ -33,52 +35,69 @@ pub(super) const MIN_RATE: Rate = Rate::from_bits_per_second(8);
 const ORDERING_RATE: Rate = Rate::from_gigabits(1_000_000);
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
-#[serde(
-    try_from = "serialized::SerializedImpairment",
-    into = "serialized::SerializedImpairment"
-)]
+#[serde(try_from = "serialized::StoredImpairment")]
 #[non_exhaustive]
 #[allow(clippy::struct_excessive_bools)] // The settings are independent.
 pub struct Impairment {
     /// The mean one-way delay, including that of the route's links.
     pub delay: Delay,
+    #[serde(skip_serializing_if = "is_default")]
     pub jitter: Jitter,
     /// An offset to the delay for each flow that has ports.
+    #[serde(skip_serializing_if = "is_default")]
     pub spread: Option<FlowDelaySpread>,
+    #[serde(skip_serializing_if = "is_default")]
     pub loss: LossModel,
     /// True if all TCP segments with data or a FIN are lost, so that connections open and hang.
+    #[serde(skip_serializing_if = "is_default")]
     pub drops_data: bool,
     /// Fraction of packets that are duplicated. Each copy is lost, corrupted and delayed
     /// independently.
+    #[serde(skip_serializing_if = "is_default")]
     pub duplicate: CorrelatedProbability,
     /// Fraction of packets in which one bit is flipped.
+    #[serde(skip_serializing_if = "is_default")]
     pub corrupt: CorrelatedProbability,
     /// Reordering: some packets skip the delay and thus overtake others.
+    #[serde(skip_serializing_if = "is_default")]
     pub reorder: Option<ReorderSettings>,
     /// True if packets keep their order despite jitter, even without a rate. Excludes `reorder`.
+    #[serde(skip_serializing_if = "is_default")]
     pub keep_order: bool,
     /// True if offloaded segments are split into wire packets even without a queue or an uplink.
+    #[serde(skip_serializing_if = "is_default")]
     pub per_packet: bool,
     /// True if loss, duplication and corruption hit a segment as a whole, unless it has been split
     /// for another reason. Users write `perPacket: false`.
+    #[serde(skip_serializing_if = "is_default")]
     pub whole_segments: bool,
     /// Rate limit: consecutive packets are spaced by their transmission time at this rate. A rate
     /// of 0 is an outage, during which packets wait.
+    #[serde(skip_serializing_if = "is_default")]
     pub rate: Option<Rate>,
     /// Queue of the rate limit, or `None` for [the default](Self::effective_queue).
+    #[serde(
+        skip_serializing_if = "is_default",
+        serialize_with = "serialized::write_queue"
+    )]
     pub queue: Option<QueueConfig>,
     /// The times at which packets leave the queue. If set, `rate` is only their mean rate.
+    #[serde(skip_serializing_if = "is_default")]
     pub deliveries: Option<DeliveryTimes>,
     /// The sender's uplink, which all its paths share. Packets pass it before the path's other
     /// impairments.
+    #[serde(skip_serializing_if = "is_default")]
     pub uplink: Option<AccessLink>,
     /// The links that packets cross after the path's other impairments.
+    #[serde(skip_serializing_if = "is_default")]
     pub route: Option<Route>,
     /// Seed for reproducible random decisions, or `None` for a random seed. netem honours it only
     /// partly; see [`escapes_seed_in_netem`](Self::escapes_seed_in_netem).
+    #[serde(skip_serializing_if = "is_default")]
     pub seed: Option<u64>,
     /// ID that keeps otherwise equal impairments apart. Selectors with equal impairments, including
     /// this ID, share their random state and their rate limiter.
+    #[serde(skip_serializing_if = "is_default")]
     pub stream: u16,
 }
 
@@ -111,56 +130,6 @@ pub struct ReorderSettings {
     pub share: CorrelatedProbability,
     /// Every `gap`th packet is a candidate for reordering; 1 means every packet.
     pub gap: u32,
-}
-
-/// A parameter group of an impairment, used to tell which setting an error refers to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum ImpairmentField {
-    Delay,
-    Jitter,
-    Loss,
-    Duplicate,
-    Corrupt,
-    Reorder,
-    Rate,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ImpairmentError {
-    #[error(
-        "a jitter of {jitter} is more than the delay of {delay}; a packet cannot arrive before it \
-         is sent, so lower the jitter or raise the delay"
-    )]
-    JitterAboveDelay { jitter: Span, delay: Delay },
-    #[error("a jitter of {jitter} exceeds the maximum of {MAX_JITTER}")]
-    JitterTooWide { jitter: Span },
-    #[error("{what} needs {needed}")]
-    Needs {
-        aspect: ImpairmentField,
-        what: &'static str,
-        needed: &'static str,
-    },
-    #[error("{first} of {first_share} and {second} of {second_share} add up to more than 100%")]
-    MoreThanAlways {
-        first: &'static str,
-        first_share: Probability,
-        second: &'static str,
-        second_share: Probability,
-    },
-    #[error("a rate of {rate} is below the minimum of {MIN_RATE}")]
-    TooSlow { rate: Rate },
-}
-
-impl ImpairmentError {
-    /// Returns the part of the impairment that is invalid.
-    pub const fn aspect(&self) -> ImpairmentField {
-        match self {
-            Self::JitterAboveDelay { .. } | Self::JitterTooWide { .. } => ImpairmentField::Jitter,
-            Self::Needs { aspect, .. } => *aspect,
-            Self::MoreThanAlways { .. } => ImpairmentField::Loss,
-            Self::TooSlow { .. } => ImpairmentField::Rate,
-        }
-    }
 }
 
 impl Impairment {
@@ -429,6 +398,10 @@ impl fmt::Display for Jitter {
         }
         write_correlation(f, self.correlation)
     }
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 pub(crate) fn is_outage(rate: Rate) -> bool {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::MAX_DELIVERIES;
 use longhaul_core::units::{DeclaredUnit, Span, scaled_decimal};
-pub(crate) use serialized::SerializedQueue;
+pub(crate) use serialized::{QueueSettings, SerializedQueue};
 pub use syntax::{QueueDocument, is_discipline};
 
 /// The rule by which a queue drops, marks and orders packets.
@@ -194,7 +194,7 @@ impl fmt::Display for QueueConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TailDrop(limit) => write!(f, "{limit}"),
-            _ => write!(f, "{}", serialized::QueueSettings::from(*self)),
+            _ => write!(f, "{}", QueueSettings::from(*self)),
         }
     }
 }

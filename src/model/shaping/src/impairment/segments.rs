@@ -24,8 +24,8 @@ impl Impairment {
         self.whole_segments && self.selects_packets() && !self.is_per_packet()
     }
 
-    /// Returns `true` if segments are split only when one of their packets is hit. Neither netem
-    /// nor an agent before protocol 10 does that.
+    /// Returns `true` if segments are split only when one of their packets is hit. netem cannot
+    /// do that.
     pub fn splits_on_hit(&self) -> bool {
         let path = self.effective();
         path.hits_wire_packets() && !path.is_per_packet()
@@ -57,10 +57,7 @@ impl Impairment {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::{
-        Backend, BackendChoice, CorrelatedProbability, KernelCapabilities, Row, RowPath, choose_for,
-    };
-    use longhaul_core::json;
+    use crate::{Backend, BackendChoice, KernelCapabilities, Row, RowPath, choose_for};
 
     fn lossy(share: &str, whole_segments: bool) -> Impairment {
         Impairment {
@@ -87,22 +84,5 @@ mod tests {
             assert_eq!(forced.0, Backend::Netem);
             assert_eq!(forced.1.contains("whole segments"), needs_line, "{row:?}");
         }
-    }
-
-    #[test]
-    fn whole_segments_are_stored_where_earlier_versions_ignore_them() {
-        let path = lossy("1%", true);
-        let mut written = serde_json::json!(path);
-        assert_eq!(json::from_ref::<Impairment>(&written).unwrap(), path);
-        let duplicate = written
-            .as_object_mut()
-            .unwrap()
-            .remove("duplicate")
-            .unwrap();
-        assert_eq!(
-            json::from_ref::<CorrelatedProbability>(&duplicate).unwrap(),
-            CorrelatedProbability::default()
-        );
-        assert_eq!(written, serde_json::json!(lossy("1%", false)));
     }
 }

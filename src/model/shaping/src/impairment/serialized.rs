@@ -1,134 +1,236 @@
-//! The JSON form of an [`Impairment`], as agents, cluster objects and stored runs have it.
+//! Reads an [`Impairment`] from JSON, in every form that cluster objects and stored runs have.
 //!
-//! Since protocol 6, the format expresses `keepOrder` as a value of `reorder`, and delivery times
-//! as a value of `queue`. `perPacket: false` is a field of `duplicate`, where versions up to 0.5.0
-//! accept unknown fields. They can ignore it, as it asks for their behaviour.
+//! Each setting is written as a field of its own. Releases up to 0.8.0 wrote four of them inside
+//! other fields:
+//!
+//! | setting | stored as |
+//! |---|---|
+//! | `keep_order` | a `reorder` of 0% with a gap of 0 |
+//! | `whole_segments` | a field of `duplicate` |
+//! | `deliveries` | a field of a managed `queue` |
+//! | `per_packet` | a `queue` of 2^32 − 1 packets, up to 0.7.0 |
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use super::{CorrelatedProbability, Impairment, Jitter, ReorderSettings};
-use crate::queue::SerializedQueue;
-use crate::{AccessLink, FlowDelaySpread, LossModel, QueueConfig, QueueSettingsError, Route};
-use longhaul_core::units::{Delay, Probability, Rate};
+use crate::queue::{QueueSettings, SerializedQueue};
+use crate::{
+    AccessLink, DeliveryTimes, FlowDelaySpread, LossModel, QueueConfig, QueueSettingsError, Route,
+};
+use longhaul_core::units::{Delay, Probability, Rate, Span};
 
 const KEEP_ORDER: ReorderSettings = ReorderSettings {
     share: CorrelatedProbability::new(Probability::ZERO),
     gap: 0,
 };
 
-/// The queue that stands for `per_packet` up to protocol 11.
-const PER_PACKET_QUEUE: SerializedQueue = SerializedQueue::Packets(u32::MAX);
+const PER_PACKET_QUEUE: u32 = u32::MAX;
 
-#[derive(Serialize, Deserialize)]
+#[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "struct Impairment")]
-pub(super) struct SerializedImpairment {
+#[allow(clippy::struct_excessive_bools)] // The settings are independent.
+pub(super) struct StoredImpairment {
     delay: Delay,
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(default)]
     jitter: Jitter,
-    #[serde(default, skip_serializing_if = "is_default")]
-    loss: LossModel,
-    #[serde(default, skip_serializing_if = "is_default")]
-    drops_data: bool,
-    #[serde(default, skip_serializing_if = "is_default")]
-    duplicate: SerializedDuplicate,
-    #[serde(default, skip_serializing_if = "is_default")]
-    corrupt: CorrelatedProbability,
-    #[serde(default, skip_serializing_if = "is_default")]
-    reorder: Option<ReorderSettings>,
-    #[serde(default, skip_serializing_if = "is_default")]
-    rate: Option<Rate>,
-    #[serde(default, skip_serializing_if = "is_default")]
-    queue: Option<SerializedQueue>,
-    #[serde(default, skip_serializing_if = "is_default")]
-    per_packet: bool,
-    #[serde(default, skip_serializing_if = "is_default")]
-    uplink: Option<AccessLink>,
-    #[serde(default, skip_serializing_if = "is_default")]
-    seed: Option<u64>,
-    #[serde(default, skip_serializing_if = "is_default")]
-    stream: u16,
-    #[serde(default, skip_serializing_if = "is_default")]
     spread: Option<FlowDelaySpread>,
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(default)]
+    loss: LossModel,
+    #[serde(default)]
+    drops_data: bool,
+    #[serde(default)]
+    duplicate: StoredDuplicate,
+    #[serde(default)]
+    corrupt: CorrelatedProbability,
+    reorder: Option<ReorderSettings>,
+    #[serde(default)]
+    keep_order: bool,
+    #[serde(default)]
+    per_packet: bool,
+    #[serde(default)]
+    whole_segments: bool,
+    rate: Option<Rate>,
+    queue: Option<StoredQueue>,
+    deliveries: Option<DeliveryTimes>,
+    uplink: Option<AccessLink>,
     route: Option<Route>,
+    seed: Option<u64>,
+    #[serde(default)]
+    stream: u16,
 }
 
-#[derive(Default, PartialEq, Serialize, Deserialize)]
-struct SerializedDuplicate {
+#[derive(Default, Deserialize)]
+struct StoredDuplicate {
     probability: Probability,
     #[serde(default)]
     correlation: Probability,
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(default)]
     whole_segments: bool,
 }
 
-impl From<Impairment> for SerializedImpairment {
-    fn from(mut impairment: Impairment) -> Self {
-        let queue = match (impairment.deliveries.take(), impairment.queue) {
-            (Some(times), _) => Some(SerializedQueue::with_deliveries(
-                impairment.effective_queue(),
-                times,
-            )),
-            (None, queue) => queue.map(SerializedQueue::from),
-        };
-        Self {
-            reorder: impairment
-                .reorder
-                .or(impairment.keep_order.then_some(KEEP_ORDER)),
-            queue,
-            per_packet: impairment.per_packet,
-            delay: impairment.delay,
-            jitter: impairment.jitter,
-            loss: impairment.loss,
-            drops_data: impairment.drops_data,
-            duplicate: SerializedDuplicate {
-                probability: impairment.duplicate.probability,
-                correlation: impairment.duplicate.correlation,
-                whole_segments: impairment.whole_segments,
-            },
-            corrupt: impairment.corrupt,
-            rate: impairment.rate,
-            uplink: impairment.uplink,
-            seed: impairment.seed,
-            stream: impairment.stream,
-            spread: impairment.spread,
-            route: impairment.route,
-        }
-    }
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase", deny_unknown_fields)]
+enum StoredQueue {
+    Time(Span),
+    Packets(u32),
+    Bytes(u64),
+    Managed {
+        #[serde(flatten)]
+        settings: QueueSettings,
+        deliveries: Option<DeliveryTimes>,
+    },
 }
 
-impl TryFrom<SerializedImpairment> for Impairment {
+impl TryFrom<StoredImpairment> for Impairment {
     type Error = QueueSettingsError;
 
-    fn try_from(mut written: SerializedImpairment) -> Result<Self, Self::Error> {
-        let keep_order = written.reorder.take_if(|reorder| *reorder == KEEP_ORDER);
-        let stand_in = written.queue.take_if(|queue| *queue == PER_PACKET_QUEUE);
+    fn try_from(mut stored: StoredImpairment) -> Result<Self, Self::Error> {
+        if stored.reorder == Some(KEEP_ORDER) {
+            stored.reorder = None;
+            stored.keep_order = true;
+        }
+        let queue = match stored.queue {
+            None => None,
+            Some(StoredQueue::Packets(PER_PACKET_QUEUE)) => {
+                stored.per_packet = true;
+                None
+            }
+            Some(StoredQueue::Packets(packets)) => Some(QueueConfig::packets(packets)),
+            Some(StoredQueue::Time(span)) => Some(QueueConfig::time(span)),
+            Some(StoredQueue::Bytes(bytes)) => Some(QueueConfig::bytes(bytes)),
+            Some(StoredQueue::Managed {
+                settings,
+                deliveries,
+            }) => {
+                stored.deliveries = stored.deliveries.or(deliveries);
+                Some(settings.into_queue()?)
+            }
+        };
         Ok(Self {
-            keep_order: keep_order.is_some(),
-            per_packet: written.per_packet || stand_in.is_some(),
-            reorder: written.reorder,
-            deliveries: written.queue.as_ref().and_then(SerializedQueue::deliveries),
-            queue: written.queue.map(QueueConfig::try_from).transpose()?,
-            delay: written.delay,
-            jitter: written.jitter,
-            loss: written.loss,
-            drops_data: written.drops_data,
+            delay: stored.delay,
+            jitter: stored.jitter,
+            spread: stored.spread,
+            loss: stored.loss,
+            drops_data: stored.drops_data,
             duplicate: CorrelatedProbability {
-                probability: written.duplicate.probability,
-                correlation: written.duplicate.correlation,
+                probability: stored.duplicate.probability,
+                correlation: stored.duplicate.correlation,
             },
-            whole_segments: written.duplicate.whole_segments,
-            corrupt: written.corrupt,
-            rate: written.rate,
-            uplink: written.uplink,
-            seed: written.seed,
-            stream: written.stream,
-            spread: written.spread,
-            route: written.route,
+            corrupt: stored.corrupt,
+            reorder: stored.reorder,
+            keep_order: stored.keep_order,
+            per_packet: stored.per_packet,
+            whole_segments: stored.whole_segments || stored.duplicate.whole_segments,
+            rate: stored.rate,
+            queue,
+            deliveries: stored.deliveries,
+            uplink: stored.uplink,
+            route: stored.route,
+            seed: stored.seed,
+            stream: stored.stream,
         })
     }
 }
 
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
+/// Writes a queue of 2^32 − 1 packets in its long form, so that it is not read as `per_packet`.
+#[allow(clippy::ref_option)] // serde passes a reference to the field.
+pub(super) fn write_queue<S: Serializer>(
+    queue: &Option<QueueConfig>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    match *queue {
+        Some(queue) if queue == QueueConfig::packets(PER_PACKET_QUEUE) => {
+            SerializedQueue::Managed(queue.into()).serialize(serializer)
+        }
+        queue => queue.serialize(serializer),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use serde_json::{Value, json};
+
+    use super::*;
+    use longhaul_core::json::{from_ref, from_str};
+
+    /// Asserts that the `earlier` field and the `plain` fields mean `expected`, and that it is
+    /// written as the latter.
+    #[track_caller]
+    fn assert_converted(earlier: &str, mut plain: Value, expected: &Impairment) {
+        let earlier = format!(r#"{{"delay":0,{earlier}}}"#);
+        plain["delay"] = json!(0);
+        assert_eq!(from_str::<Impairment>(&earlier).unwrap(), *expected);
+        assert_eq!(from_ref::<Impairment>(&plain).unwrap(), *expected);
+        assert_eq!(json!(expected), plain);
+    }
+
+    #[test]
+    fn reordering_of_zero_is_keep_order() {
+        assert_converted(
+            r#""reorder":{"share":{"probability":0,"correlation":0},"gap":0}"#,
+            json!({"keep_order": true}),
+            &Impairment {
+                keep_order: true,
+                ..Impairment::default()
+            },
+        );
+    }
+
+    #[test]
+    fn field_of_duplicate_is_whole_segments() {
+        assert_converted(
+            r#""duplicate":{"probability":0,"correlation":0,"whole_segments":true}"#,
+            json!({"whole_segments": true}),
+            &Impairment {
+                whole_segments: true,
+                ..Impairment::default()
+            },
+        );
+    }
+
+    #[test]
+    fn field_of_queue_is_deliveries() {
+        assert_converted(
+            concat!(
+                r#""queue":{"managed":{"kind":"fifo","limit":{"bytes":9},"ecn":false,"#,
+                r#""target":5000000,"interval":100000000,"deliveries":{"run":7,"gapsMs":[1,2]}}}"#
+            ),
+            json!({"queue": {"bytes": 9}, "deliveries": {"run": 7, "gapsMs": [1, 2]}}),
+            &Impairment {
+                queue: Some(QueueConfig::bytes(9)),
+                deliveries: Some(DeliveryTimes::new(&[1, 3], 7).unwrap()),
+                ..Impairment::default()
+            },
+        );
+    }
+
+    #[test]
+    fn largest_queue_is_per_packet() {
+        assert_converted(
+            r#""queue":{"packets":4294967295}"#,
+            json!({"per_packet": true}),
+            &Impairment {
+                per_packet: true,
+                ..Impairment::default()
+            },
+        );
+    }
+
+    #[test]
+    fn every_kind_of_queue_round_trips() {
+        for queue in ["5ms", "100", "4294967295", "150kB", "pie limit 50 ecn"] {
+            let path = Impairment::default().with_queue(Some(queue.parse().unwrap()));
+            assert_eq!(from_ref::<Impairment>(&json!(path)).unwrap(), path);
+        }
+    }
+
+    #[test]
+    fn unknown_field_of_a_queue_is_refused() {
+        let path = Impairment::default().with_queue(Some("codel".parse().unwrap()));
+        let mut written = json!(path);
+        written["queue"]["managed"]["flows"] = json!(8);
+        let error = from_ref::<Impairment>(&written).unwrap_err().to_string();
+        assert!(error.contains("unknown field `flows`"), "{error}");
+    }
 }

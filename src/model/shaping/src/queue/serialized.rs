@@ -3,7 +3,6 @@
 use serde::{Deserialize, Serialize};
 
 use super::{AqmSettings, QueueConfig, QueueLimit, QueueSettingsError};
-use crate::DeliveryTimes;
 use longhaul_core::units::Span;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,9 +23,6 @@ pub(crate) struct QueueSettings {
     pub(super) ecn: bool,
     pub(super) target: Span,
     pub(super) interval: Span,
-    /// The delivery times of the path that the queue belongs to.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) deliveries: Option<DeliveryTimes>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,18 +49,16 @@ impl QueueSettings {
             ecn: kind == Discipline::FqCodel,
             target: Span::from_millis(target),
             interval: Span::from_millis(interval),
-            deliveries: None,
         }
     }
 
-    pub(super) fn into_queue(self) -> Result<QueueConfig, QueueSettingsError> {
+    pub(crate) fn into_queue(self) -> Result<QueueConfig, QueueSettingsError> {
         let Self {
             kind,
             limit,
             ecn,
             target,
             interval,
-            ..
         } = self;
         let range = AqmSettings::MIN_TIME..=AqmSettings::MAX_TIME;
         if !range.contains(&target) || !range.contains(&interval) {
@@ -110,23 +104,6 @@ impl From<QueueConfig> for QueueSettings {
             ecn: aqm.ecn,
             target: aqm.target,
             interval: aqm.interval,
-            deliveries: None,
-        }
-    }
-}
-
-impl SerializedQueue {
-    pub(crate) fn with_deliveries(queue: QueueConfig, times: DeliveryTimes) -> Self {
-        Self::Managed(QueueSettings {
-            deliveries: Some(times),
-            ..queue.into()
-        })
-    }
-
-    pub(crate) fn deliveries(&self) -> Option<DeliveryTimes> {
-        match self {
-            Self::Managed(settings) => settings.deliveries.clone(),
-            _ => None,
         }
     }
 }

@@ -40,33 +40,6 @@ fn text_yaml_and_json_agree() {
 }
 
 #[test]
-fn json_of_protocol_6_keeps_its_meaning() {
-    let path = crate::Impairment::default();
-    let traced = path
-        .clone()
-        .with_queue(Some(QueueConfig::bytes(9)))
-        .with_deliveries(DeliveryTimes::new(&[1, 3], 7).ok());
-    for (path, field) in [
-        (
-            path.clone().with_kept_order(true),
-            r#""reorder":{"share":{"probability":0,"correlation":0},"gap":0}"#,
-        ),
-        (path.with_per_packet(true), r#""per_packet":true"#),
-        (
-            traced,
-            concat!(
-                r#""queue":{"managed":{"kind":"fifo","limit":{"bytes":9},"ecn":false,"#,
-                r#""target":5000000,"interval":100000000,"deliveries":{"run":7,"gapsMs":[1,2]}}}"#
-            ),
-        ),
-    ] {
-        let json = format!(r#"{{"delay":0,{field}}}"#);
-        assert_eq!(serde_json::to_string(&path).unwrap(), json);
-        assert_eq!(path, longhaul_core::json::from_str(&json).unwrap());
-    }
-}
-
-#[test]
 fn invalid_queues_give_specific_errors() {
     for (text, message) in [
         ("cake", "is not a queue size or discipline"),
