@@ -1,7 +1,6 @@
 //! Host information for run records: kernel, CPU, load and steal time.
 
-use std::fs;
-
+use procfs::{CpuInfo, Current, CurrentSI, KernelStats, LoadAverage};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,8 +20,10 @@ pub struct HostNoise {
 }
 
 pub fn kernel() -> String {
-    fs::read_to_string("/proc/sys/kernel/osrelease")
-        .map_or_else(|_| "unknown".to_owned(), |text| text.trim().to_owned())
+    nix::sys::utsname::uname().map_or_else(
+        |_| "unknown".to_owned(),
+        |names| names.release().display().to_string(),
+    )
 }
 
 /// Reads the machine's monotonic clock, which all of its processes share.
@@ -35,13 +36,10 @@ pub fn monotonic_ns() -> nix::Result<u64> {
 
 /// Returns the CPU model and the number of CPUs available to this process.
 pub fn machine() -> MachineInfo {
-    let cpuinfo = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let model = cpuinfo.lines().find_map(|line| {
-        line.strip_prefix("model name")
-            .and_then(|rest| rest.split_once(':'))
-    });
+    let cpus = CpuInfo::current().ok();
+    let model = cpus.as_ref().and_then(|cpus| cpus.model_name(0));
     MachineInfo {
-        cpu: model.map_or_else(|| "unknown".to_owned(), |(_, name)| name.trim().to_owned()),
+        cpu: model.unwrap_or("unknown").to_owned(),
         cpus: std::thread::available_parallelism().map_or(1, usize::from),
     }
 }
@@ -64,12 +62,8 @@ impl NoiseMeter {
         let (stolen_before, total_before) = self.before?;
         let (stolen, total) = cpu_times()?;
         let elapsed = total.saturating_sub(total_before).max(1);
-        let load1 = fs::read_to_string("/proc/loadavg")
-            .ok()?
-            .split_whitespace()
-            .next()?
-            .parse()
-            .ok()?;
+        // The kernel prints two decimals, to which an `f32` would add noise.
+        let load1 = (f64::from(LoadAverage::current().ok()?.one) * 100.0).round() / 100.0;
         Some(HostNoise {
             load1,
             steal: stolen.saturating_sub(stolen_before) as f64 / elapsed as f64,
@@ -79,13 +73,8 @@ impl NoiseMeter {
 
 /// Returns the steal and total ticks of all CPUs since boot.
 fn cpu_times() -> Option<(u64, u64)> {
-    let text = fs::read_to_string("/proc/stat").ok()?;
-    let fields: Vec<u64> = text
-        .lines()
-        .next()?
-        .split_whitespace()
-        .skip(1)
-        .filter_map(|field| field.parse().ok())
-        .collect();
-    Some((*fields.get(7)?, fields.iter().take(8).sum()))
+    let cpu = KernelStats::current().ok()?.total;
+    let steal = cpu.steal?;
+    let system = cpu.system + cpu.irq? + cpu.softirq?;
+    Some((steal, cpu.user + cpu.nice + system + cpu.idle + cpu.iowait? + steal))
 }

@@ -1,56 +1,41 @@
 //! Lists the machine's processes from `/proc`.
 
 use std::collections::BTreeMap;
-use std::fs;
 
 use nix::unistd::Pid;
+use procfs::FromBufRead;
+use procfs::process::{Process, Stat, Status, all_processes};
 
-/// The fields of `/proc/<pid>/stat` that longhaul uses.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ProcStat {
-    pub is_running: bool,
-    pub parent: Pid,
-    /// The kernel's `PF_*` flags.
-    pub flags: u32,
-    /// User and system time, in clock ticks.
-    pub ticks: u64,
+/// Reads `/proc/<pid>/stat`. Returns `None` if the process no longer exists.
+pub fn stat(pid: Pid) -> Option<Stat> {
+    Process::new(pid.as_raw()).ok()?.stat().ok()
 }
 
-impl ProcStat {
-    /// Reads `/proc/<pid>/stat`. Returns `None` if the process no longer exists.
-    pub fn read(pid: Pid) -> Option<Self> {
-        // The name of a process need not be UTF-8.
-        let line = fs::read(format!("/proc/{pid}/stat")).ok()?;
-        Self::parse(&String::from_utf8_lossy(&line))
-    }
-
-    /// Parses a line such as `17 (a name) S 1 …`. The name may contain parentheses and spaces.
-    fn parse(line: &str) -> Option<Self> {
-        let fields: Vec<&str> = line.rsplit_once(") ")?.1.split(' ').collect();
-        let [user, system] = [11, 12].map(|index| fields.get(index)?.parse::<u64>().ok());
-        Some(Self {
-            is_running: fields[0] == "R",
-            parent: Pid::from_raw(fields.get(1)?.parse().ok()?),
-            flags: fields.get(6)?.parse().ok()?,
-            ticks: user? + system?,
-        })
-    }
+/// Reads `/proc/<pid>/status`. Returns `None` if the process no longer exists.
+pub fn status(pid: Pid) -> Option<Status> {
+    // `Process::status` fails if the name is not UTF-8, as when the kernel has shortened it.
+    let bytes = std::fs::read(format!("/proc/{pid}/status")).ok()?;
+    Status::from_buf_read(String::from_utf8_lossy(&bytes).as_bytes()).ok()
 }
 
 /// Returns all processes, or none if `/proc` cannot be read.
 pub fn all() -> impl Iterator<Item = Pid> {
-    fs::read_dir("/proc")
-        .into_iter()
-        .flatten()
-        .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
-        .map(Pid::from_raw)
+    let processes = all_processes().into_iter().flatten().flatten();
+    processes.map(|process| Pid::from_raw(process.pid))
+}
+
+/// Returns the parent of this process, then its parent, and so on.
+pub fn ancestors() -> impl Iterator<Item = Stat> {
+    // `/proc` may be that of another PID namespace than the one in which `getppid` counts.
+    let own = Process::myself().and_then(|process| process.stat()).ok();
+    std::iter::successors(own, |child| stat(Pid::from_raw(child.ppid))).skip(1)
 }
 
 /// Returns the descendants of a process, parents before their children.
 pub fn descendants(ancestor: Pid) -> Vec<Pid> {
     descendants_in(
         ancestor,
-        all().filter_map(|pid| Some((pid, ProcStat::read(pid)?.parent))),
+        all().filter_map(|pid| Some((pid, Pid::from_raw(stat(pid)?.ppid)))),
     )
 }
 
@@ -96,26 +81,18 @@ mod tests {
     }
 
     #[test]
-    fn parses_stat_with_special_characters_in_name() {
-        let expected = ProcStat {
-            is_running: true,
-            parent: Pid::from_raw(3),
-            flags: 64,
-            ticks: 42,
-        };
-        assert_eq!(
-            ProcStat::parse("7 (a) S 4 (b) R 3 7 7 0 -1 64 0 0 0 0 40 2 0 0 20 0"),
-            Some(expected)
-        );
-        assert_eq!(ProcStat::parse("7 (a) S 3"), None);
-        assert_eq!(ProcStat::parse("17 (cut"), None);
+    fn reads_a_thread_whose_name_is_not_utf8() {
+        nix::sys::prctl::set_name(c"a) \xc3 (b").expect("a thread can name itself");
+        let thread = nix::unistd::gettid();
+        assert_eq!(stat(thread).map(|stat| stat.state), Some('R'));
+        assert_eq!(status(thread).map(|status| status.tgid), Some(Pid::this().as_raw()));
     }
 
     #[test]
     fn lists_this_process() {
         assert!(all().any(|pid| pid == Pid::this()));
         assert_eq!(
-            ProcStat::read(Pid::this()).map(|stat| stat.parent),
+            ancestors().next().map(|parent| Pid::from_raw(parent.pid)),
             Some(Pid::parent())
         );
     }

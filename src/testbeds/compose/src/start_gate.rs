@@ -21,11 +21,12 @@ use std::time::{Duration, Instant};
 use nix::sys::ptrace::{self, Options};
 use nix::sys::signal::SigSet;
 use nix::unistd::Pid;
+use procfs::{Current, LoadAverage};
 
 use longhaul_agent_client::engine::inspect::Container;
 use longhaul_agent_client::engine::procfs;
 
-use longhaul_core::processes::{self, ProcStat};
+use longhaul_core::processes::{self};
 
 /// Environment variable that, when set to `no`, disables pausing containers at startup.
 const VARIABLE: &str = "LONGHAUL_HOLD_STARTS";
@@ -299,10 +300,7 @@ fn resume(request: libc::c_uint, pid: u32, signal: i32) {
 
 /// Returns the most recently assigned PID.
 fn last_pid() -> u32 {
-    fs::read_to_string("/proc/loadavg")
-        .ok()
-        .and_then(|text| text.split_whitespace().next_back()?.parse().ok())
-        .unwrap_or_default()
+    LoadAverage::current().map_or(0, |load| load.latest_pid)
 }
 
 fn new_pids(last: u32, now: u32) -> Vec<u32> {
@@ -318,31 +316,23 @@ fn new_pids(last: u32, now: u32) -> Vec<u32> {
 }
 
 fn has_only_forked(pid: u32) -> bool {
-    ProcStat::read(nix::unistd::Pid::from_raw(pid.cast_signed()))
+    processes::stat(to_pid(pid))
         .is_some_and(|stat| stat.flags & FORKED_ONLY != 0)
 }
 
 /// Returns `true` if a process is in a deeper PID namespace than its parent. That holds for the
 /// processes that a runtime puts into a container, also one that shares another's namespace.
 fn has_entered_container(pid: u32) -> bool {
-    ProcStat::read(to_pid(pid)).is_some_and(|stat| {
-        namespace_depth(pid) > namespace_depth(stat.parent.as_raw().cast_unsigned()).or(Some(1))
+    processes::stat(to_pid(pid)).is_some_and(|stat| {
+        namespace_depth(pid) > namespace_depth(stat.ppid.cast_unsigned()).or(Some(1))
     })
 }
 
 /// Returns the number of PID namespaces that contain a process, or `None` for a thread.
 fn namespace_depth(pid: u32) -> Option<usize> {
-    let status = fs::read(format!("/proc/{pid}/status")).ok()?;
-    let status = String::from_utf8_lossy(&status);
-    let ids: Vec<&str> = status_field(&status, "NSpid:")?
-        .split_whitespace()
-        .collect();
-    let is_process = status_field(&status, "Tgid:")?.trim() == *ids.first()?;
-    is_process.then_some(ids.len())
-}
-
-fn status_field<'a>(status: &'a str, name: &str) -> Option<&'a str> {
-    status.lines().find_map(|line| line.strip_prefix(name))
+    let status = processes::status(to_pid(pid))?;
+    let ids = status.nspid?;
+    (ids.first() == Some(&status.tgid)).then_some(ids.len())
 }
 
 #[cfg(test)]

@@ -3,10 +3,13 @@
 //! A job names itself in the environment. Tools such as tox pass on few variables, but the
 //! processes above them still have all.
 
-use std::fs;
+use std::ffi::OsStr;
+
+use procfs::process::Process;
 
 use crate::node_marker::enclosing_lab;
 use crate::port::HOLDER_VARIABLE;
+use longhaul_core::processes;
 
 /// Environment variable that selects the lab for commands without `--name`.
 pub const LAB_VARIABLE: &str = "LONGHAUL_LAB";
@@ -37,32 +40,20 @@ fn job_variable(name: &str) -> Option<String> {
     if enclosing_lab().is_some() {
         return None;
     }
-    let ancestors: Vec<String> = std::iter::successors(parent("self"), |pid| parent(pid)).collect();
-    let job = ancestors.iter().position(|pid| {
-        fs::read_to_string(format!("/proc/{pid}/comm"))
-            .is_ok_and(|command| command.trim_end() == PROCESS_NAME)
-    })?;
+    let ancestors: Vec<_> = processes::ancestors().collect();
+    let job = ancestors.iter().position(|process| process.comm == PROCESS_NAME)?;
     tracing::debug!(
         "looking for {name} in the job of process {}",
-        ancestors[job]
+        ancestors[job].pid
     );
     // With `--user`, only the test's own processes are readable.
     ancestors[..=job]
         .iter()
-        .find_map(|pid| variable_of(pid, name))
+        .find_map(|process| variable_of(process.pid, name))
         .filter(|value| !value.is_empty())
 }
 
-fn parent(pid: &str) -> Option<String> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"))?;
-    Some(parent.trim().to_owned())
-}
-
-fn variable_of(pid: &str, name: &str) -> Option<String> {
-    let bytes = fs::read(format!("/proc/{pid}/environ")).ok()?;
-    String::from_utf8_lossy(&bytes)
-        .split('\0')
-        .find_map(|entry| entry.strip_prefix(name)?.strip_prefix('='))
-        .map(str::to_owned)
+fn variable_of(pid: i32, name: &str) -> Option<String> {
+    let mut environment = Process::new(pid).ok()?.environ().ok()?;
+    environment.remove(OsStr::new(name))?.into_string().ok()
 }

@@ -5,7 +5,6 @@
 //! kernel then sleeps while the host's process for that program runs. A signal to that process
 //! makes the kernel put the program to sleep for a moment.
 
-use std::fs;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
@@ -14,7 +13,7 @@ use nix::unistd::Pid;
 
 use crate::UmlError;
 
-use longhaul_core::processes::{self, ProcStat};
+use longhaul_core::processes::{self};
 use longhaul_core::terminal;
 
 /// CPU time that a program may use between two system calls, in ticks of 10 ms.
@@ -34,7 +33,7 @@ const SUSPICIOUS: Duration = Duration::from_secs(1);
 pub(crate) struct ClockWatchdog {
     kernel: Pid,
     /// The kernel process's context switch counts, and the time at which they last changed.
-    switches: (String, Instant),
+    switches: (Option<u64>, Instant),
     /// The process that has been running since the last context switch, with its CPU time when it
     /// was first seen.
     suspect: Option<(Pid, u64)>,
@@ -47,7 +46,7 @@ impl ClockWatchdog {
     pub(crate) fn new(kernel: Pid) -> Self {
         Self {
             kernel,
-            switches: (String::new(), Instant::now()),
+            switches: (None, Instant::now()),
             suspect: None,
             interrupted: None,
             interruptions: 0,
@@ -58,21 +57,19 @@ impl ClockWatchdog {
     /// Checks the kernel, and interrupts a spinning program. Call this a few dozen times per
     /// second. `spinner` returns the name of the program that was interrupted last.
     pub(crate) fn check(&mut self, spinner: impl FnOnce() -> String) -> Result<(), UmlError> {
-        let status =
-            fs::read_to_string(format!("/proc/{}/status", self.kernel)).unwrap_or_default();
-        let switches: String = status
-            .lines()
-            .filter(|line| line.contains("ctxt_switches"))
-            .collect();
+        let status = processes::status(self.kernel);
+        let switches = status.as_ref().and_then(|status| {
+            Some(status.voluntary_ctxt_switches? + status.nonvoluntary_ctxt_switches?)
+        });
         if switches != self.switches.0
-            || ProcStat::read(self.kernel).is_none_or(|stat| stat.is_running)
+            || status.is_none_or(|status| status.state.starts_with('R'))
         {
             self.switches = (switches, Instant::now());
             self.suspect = None;
             self.idle_checks = 0;
             return Ok(());
         }
-        let Some((process, stat)) = self.running_program() else {
+        let Some((process, ticks)) = self.running_program() else {
             self.idle_checks += 1;
             return if self.idle_checks > MAX_IDLE_CHECKS {
                 Err(UmlError::Stalled)
@@ -83,14 +80,14 @@ impl ClockWatchdog {
         let (_, since) = *self.suspect.insert(
             self.suspect
                 .filter(|(known, _)| *known == process)
-                .unwrap_or((process, stat.ticks)),
+                .unwrap_or((process, ticks)),
         );
         let allowed = if self.interrupted == Some(process) {
             MAX_TICKS_AGAIN
         } else {
             MAX_COMPUTING_TICKS
         };
-        if stat.ticks.saturating_sub(since) >= allowed {
+        if ticks.saturating_sub(since) >= allowed {
             self.interruptions += 1;
             if self.interruptions > MAX_INTERRUPTIONS {
                 return Err(UmlError::Spinning(spinner()));
@@ -110,7 +107,7 @@ impl ClockWatchdog {
         Ok(())
     }
 
-    fn running_program(&self) -> Option<(Pid, ProcStat)> {
+    fn running_program(&self) -> Option<(Pid, u64)> {
         let known = [self.suspect.map(|(process, _)| process), self.interrupted];
         if let Some(found) = known
             .into_iter()
@@ -125,10 +122,10 @@ impl ClockWatchdog {
         processes::all().find_map(|process| self.if_running(process))
     }
 
-    /// Returns `process` with its status if it is a running program of this kernel.
-    fn if_running(&self, process: Pid) -> Option<(Pid, ProcStat)> {
-        let stat =
-            ProcStat::read(process).filter(|stat| stat.is_running && stat.parent == self.kernel)?;
-        Some((process, stat))
+    /// Returns `process` with its CPU time in ticks if it is a running program of this kernel.
+    fn if_running(&self, process: Pid) -> Option<(Pid, u64)> {
+        let stat = processes::stat(process)?;
+        let is_running = stat.state == 'R' && stat.ppid == self.kernel.as_raw();
+        is_running.then_some((process, stat.utime + stat.stime))
     }
 }

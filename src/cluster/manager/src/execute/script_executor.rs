@@ -12,6 +12,7 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::{AccessFlags, Pid, access};
 
 use longhaul_consensus::migration_ledger::MigrationStep;
+use longhaul_core::processes;
 use longhaul_core::child::Start;
 use longhaul_core::remedy;
 use longhaul_core::storage;
@@ -45,11 +46,8 @@ pub(super) struct ScriptExecutor {
 /// Returns a string that identifies a running process, even if its PID is reused.
 fn identity(pid: i32) -> Option<String> {
     let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The state and the start time are the 3rd and the 22nd field, after a name in parentheses.
-    let mut fields = stat.rsplit_once(") ")?.1.split(' ');
-    fields.next().filter(|state| *state != "Z")?;
-    Some(format!("{pid} {} {boot}", fields.nth(18)?))
+    let stat = processes::stat(Pid::from_raw(pid)).filter(|stat| stat.state != 'Z')?;
+    Some(format!("{pid} {} {boot}", stat.starttime))
 }
 
 impl ScriptExecutor {

@@ -6,7 +6,7 @@ use anyhow::ensure;
 
 use super::delay_accuracy::trade;
 use crate::results::{BaselineComparison, ResultRow, ResultUnit};
-use crate::setup::process_stats::{agents_of, cpu_time, memory};
+use crate::setup::process_stats::{agents_of, cpu_time, proportional_bytes, resident_bytes};
 use crate::setup::{BenchContext, BenchLab};
 
 const NAME: &str = "rest";
@@ -63,16 +63,16 @@ fn watch(lab: &BenchLab) -> anyhow::Result<[f64; 3]> {
     std::thread::sleep(WATCH);
     let busy = total_cpu_time(&agents).saturating_sub(before);
     Ok([
-        largest_mb(&agents, "status", "VmRSS:"),
-        largest_mb(&agents, "smaps_rollup", "Pss:"),
+        largest_mb(&agents, resident_bytes),
+        largest_mb(&agents, proportional_bytes),
         busy.as_secs_f64() / WATCH.as_secs_f64() * 100.0,
     ])
 }
 
-/// Returns the largest value of a memory field in `/proc` among `agents`, in megabytes.
+/// Returns the largest `size` among `agents`, in megabytes.
 /// The size is 0 if the kernel does not report it.
-fn largest_mb(agents: &[i32], file: &str, field: &str) -> f64 {
-    let sizes = agents.iter().filter_map(|pid| memory(*pid, file, field));
+fn largest_mb(agents: &[i32], size: fn(i32) -> Option<u64>) -> f64 {
+    let sizes = agents.iter().filter_map(|pid| size(*pid));
     sizes.max().unwrap_or(0) as f64 / 1e6
 }
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use longhaul_core::child::{Child, Start};
 
-use crate::setup::process_stats::{busy_nanos, cpu_time, memory};
+use crate::setup::process_stats::{busy_nanos, cpu_time, resident_bytes};
 
 /// Timeout for starting a program.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -90,7 +90,7 @@ impl ServerProcess {
     }
 
     pub(super) fn resident_mb(&self) -> anyhow::Result<f64> {
-        let bytes = memory(self.pid(), "status", "VmRSS:")
+        let bytes = resident_bytes(self.pid())
             .context("cannot read the process's VmRSS from /proc")?;
         Ok(bytes as f64 / 1e6)
     }

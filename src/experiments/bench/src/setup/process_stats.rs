@@ -1,19 +1,19 @@
 //! Reads the parents, memory use and CPU time of processes from `/proc`.
 
-use std::fs;
 use std::time::Duration;
 
-use nix::unistd::{Pid, SysconfVar, sysconf};
+use nix::unistd::Pid;
+use procfs::process::Process;
 
-use longhaul_core::processes::{self, ProcStat};
+use longhaul_core::processes::{self};
 use longhaul_netns::AGENT_COMMAND;
 
 /// Returns the PIDs of a lab's agents, given the PID of the process that keeps the lab running.
 pub(crate) fn agents_of(holder: i32) -> Vec<i32> {
     let mut agents = descendants(holder);
     agents.retain(|pid| {
-        let cmdline = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-        cmdline.split(|byte| *byte == 0).nth(1) == Some(AGENT_COMMAND.as_bytes())
+        let words = Process::new(*pid).and_then(|process| process.cmdline());
+        words.is_ok_and(|words| words.get(1).is_some_and(|word| word == AGENT_COMMAND))
     });
     agents
 }
@@ -21,10 +21,7 @@ pub(crate) fn agents_of(holder: i32) -> Vec<i32> {
 /// Returns the PIDs of this process's descendants whose command name is `program`.
 pub(crate) fn descendants_running(program: &str) -> Vec<i32> {
     let mut found = descendants(std::process::id().cast_signed());
-    found.retain(|pid| {
-        let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-        name.trim_end() == program
-    });
+    found.retain(|pid| processes::stat(Pid::from_raw(*pid)).is_some_and(|stat| stat.comm == program));
     found
 }
 
@@ -33,14 +30,10 @@ pub(crate) fn descendants_running(program: &str) -> Vec<i32> {
 pub(crate) fn busy_nanos(pids: &[i32]) -> Option<u64> {
     let mut total = None;
     for pid in pids {
-        let threads = fs::read_dir(format!("/proc/{pid}/task")).ok()?;
-        for thread in threads.filter_map(Result::ok) {
-            // Skip a thread that has just exited.
-            let Ok(text) = fs::read_to_string(thread.path().join("schedstat")) else {
-                continue;
-            };
-            let nanos: u64 = text.split_whitespace().next()?.parse().ok()?;
-            total = Some(total.unwrap_or(0) + nanos);
+        let threads = Process::new(*pid).ok()?.tasks().ok()?;
+        // A thread that has just exited is skipped.
+        for times in threads.flatten().flat_map(|thread| thread.schedstat()) {
+            total = Some(total.unwrap_or(0) + times.sum_exec_runtime);
         }
     }
     total
@@ -48,18 +41,20 @@ pub(crate) fn busy_nanos(pids: &[i32]) -> Option<u64> {
 
 /// Returns the user and system time of a process, with the resolution of a clock tick.
 pub(crate) fn cpu_time(pid: i32) -> Duration {
-    let ticks = ProcStat::read(Pid::from_raw(pid)).map_or(0, |stat| stat.ticks);
-    let ticks = u32::try_from(ticks).unwrap_or(u32::MAX);
-    let hertz = sysconf(SysconfVar::CLK_TCK).ok().flatten().unwrap_or(100);
-    Duration::from_secs(1) * ticks / u32::try_from(hertz).unwrap_or(100)
+    let ticks = processes::stat(Pid::from_raw(pid)).map_or(0, |stat| stat.utime + stat.stime);
+    Duration::from_millis(ticks * 1_000 / procfs::ticks_per_second())
 }
 
-/// Reads a field such as `VmRSS:   5120 kB` from `/proc/<pid>/<file>`, in bytes.
-pub(crate) fn memory(pid: i32, file: &str, field: &str) -> Option<u64> {
-    let text = fs::read_to_string(format!("/proc/{pid}/{file}")).ok()?;
-    let rest = text.lines().find_map(|line| line.strip_prefix(field))?;
-    let kilobytes: u64 = rest.split_whitespace().next()?.parse().ok()?;
-    Some(kilobytes * 1024)
+/// Returns the resident set size of a process, in bytes.
+pub(crate) fn resident_bytes(pid: i32) -> Option<u64> {
+    Some(Process::new(pid).ok()?.status().ok()?.vmrss? * 1024)
+}
+
+/// Like [`resident_bytes`], but shared pages are divided among the processes that use them.
+pub(crate) fn proportional_bytes(pid: i32) -> Option<u64> {
+    let rollup = Process::new(pid).ok()?.smaps_rollup().ok()?;
+    let total = rollup.memory_map_rollup.iter().next()?;
+    total.extension.map.get("Pss").copied()
 }
 
 fn descendants(ancestor: i32) -> Vec<i32> {
@@ -77,7 +72,8 @@ mod tests {
     #[test]
     fn reads_own_memory_and_cpu_time() {
         let me = std::process::id().cast_signed();
-        assert!(memory(me, "status", "VmRSS:").unwrap() > 100_000);
+        assert!(resident_bytes(me).unwrap() > 100_000);
+        assert!(proportional_bytes(me).unwrap() > 100_000);
         assert_eq!(busy_nanos(&[]), None);
         let before = busy_nanos(&[me]);
         let start = std::time::Instant::now();

@@ -2,7 +2,7 @@
 //!
 //! They are recognised by an inherited environment variable.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read};
 use std::process::id;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -25,7 +25,7 @@ const MAX_PASSES: usize = 20;
 const MAX_EXEC_MILLIS: usize = 200;
 
 /// The flags `PF_EXITING` and `PF_KTHREAD` of processes that never have an environment again.
-const WITHOUT_MEMORY: u64 = 0x4 | 0x20_0000;
+const WITHOUT_MEMORY: u32 = 0x4 | 0x20_0000;
 
 /// Number of programs started so far, used to make each [`ProcessTag`] unique.
 static STARTED: AtomicU64 = AtomicU64::new(0);
@@ -155,15 +155,10 @@ fn read_at_once(path: &str) -> io::Result<Vec<u8>> {
 
 /// Returns `false` if a process has ended, or has loaded a program with an empty environment.
 fn may_have_environment(pid: Pid) -> bool {
-    let stat = fs::read(format!("/proc/{pid}/stat")).unwrap_or_default();
-    let stat = String::from_utf8_lossy(&stat);
-    let fields = stat.rsplit_once(") ").unwrap_or_default().1.split(' ');
-    let fields: Vec<u64> = fields.map(|field| field.parse().unwrap_or(0)).collect();
-    // The numbers are those of proc_pid_stat(5). `execve` sets the start of the code last.
-    let [flags, code_start, environment, end] =
-        [9, 26, 50, 51].map(|number| fields.get(number - 3));
-    flags.is_some_and(|flags| flags & WITHOUT_MEMORY == 0)
-        && (code_start == Some(&0) || environment != end)
+    // `execve` sets the start of the code last.
+    processes::stat(pid).is_some_and(|stat| {
+        stat.flags & WITHOUT_MEMORY == 0 && (stat.startcode == 0 || stat.env_start != stat.env_end)
+    })
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
 //! Names the variables that `sudo` has removed. They are not restored, as that is sudo's policy.
 
+use std::collections::HashMap;
 use std::ffi::OsString;
-use std::fs;
 
-use nix::unistd::Pid;
+use procfs::process::Process;
 
-use longhaul_core::processes::ProcStat;
+use longhaul_core::processes;
 
 /// Variables of the login session, on which no job depends.
 const IGNORED: [&str; 8] = [
@@ -22,21 +22,15 @@ const IGNORED: [&str; 8] = [
 /// Returns a warning if `sudo` has started this process without the caller's environment.
 pub fn lost_environment() -> Option<String> {
     std::env::var_os("SUDO_COMMAND")?;
-    let sudo = std::iter::successors(Some(Pid::parent()), |pid| {
-        Some(ProcStat::read(*pid)?.parent)
-    })
-    .find(|pid| {
-        fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name.starts_with("sudo"))
-    })?;
-    let before = fs::read(format!("/proc/{sudo}/environ")).ok()?;
-    describe(&String::from_utf8_lossy(&before), |name| {
-        std::env::var_os(name)
-    })
+    let sudo = processes::ancestors().find(|process| process.comm.starts_with("sudo"))?;
+    let before = Process::new(sudo.pid).ok()?.environ().ok()?;
+    describe(&before, |name| std::env::var_os(name))
 }
 
-fn describe(before: &str, now: impl Fn(&str) -> Option<OsString>) -> Option<String> {
+fn describe(before: &HashMap<OsString, OsString>, now: impl Fn(&str) -> Option<OsString>) -> Option<String> {
     let mut lost = Vec::new();
-    for (name, value) in before.split('\0').filter_map(|entry| entry.split_once('=')) {
+    for (name, value) in before {
+        let name = &*name.to_string_lossy();
         match now(name) {
             None if !IGNORED.contains(&name) => lost.push(name.to_owned()),
             Some(path) if name == "PATH" => {
@@ -65,11 +59,12 @@ mod tests {
     #[test]
     fn warning_has_names_and_no_values() {
         let now = |name: &str| (name == "PATH").then(|| "/bin".into());
-        let warning = describe("TOKEN=secret\0PATH=/venv:/bin\0", now).unwrap_or_default();
+        let warn = |before: [(&str, &str); 2]| describe(&before.map(|(name, value)| (name.into(), value.into())).into(), now);
+        let warning = warn([("TOKEN", "secret"), ("PATH", "/venv:/bin")]).unwrap_or_default();
         assert!(
             warning.contains(": /venv in PATH, TOKEN;") && !warning.contains("secret"),
             "{warning}"
         );
-        assert_eq!(describe("SHLVL=1\0PATH=/bin\0", now), None);
+        assert_eq!(warn([("SHLVL", "1"), ("PATH", "/bin")]), None);
     }
 }

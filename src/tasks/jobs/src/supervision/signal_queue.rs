@@ -8,6 +8,7 @@ use longhaul_core::child::queue_signals;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
+use procfs::process::Process;
 
 use super::SupervisionError;
 
@@ -26,10 +27,10 @@ impl SignalQueue {
     /// Blocks and queues `SIGTERM`, `SIGINT` and `SIGHUP` for this thread and those it spawns.
     /// `SIGHUP` is left alone if it is ignored, as under `nohup`.
     pub fn take() -> Result<Self, SupervisionError> {
-        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let ignored = ignored_signals();
         let all = [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP];
         Self::take_only(
-            &all[..if is_ignored(&status, Signal::SIGHUP) {
+            &all[..if is_in_mask(ignored, Signal::SIGHUP) {
                 2
             } else {
                 3
@@ -40,9 +41,9 @@ impl SignalQueue {
     /// Like [`Self::take`], but leaves every ignored signal alone, such as `SIGINT` in a script's
     /// background job.
     pub fn take_unless_ignored() -> Result<Self, SupervisionError> {
-        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let ignored = ignored_signals();
         let mut signals = vec![Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP];
-        signals.retain(|signal| !is_ignored(&status, *signal));
+        signals.retain(|signal| !is_in_mask(ignored, *signal));
         Self::take_only(&signals)
     }
 
@@ -84,13 +85,14 @@ impl SignalQueue {
     }
 }
 
-/// Returns `true` if the text of `/proc/PID/status` shows `signal` as ignored.
-fn is_ignored(status: &str, signal: Signal) -> bool {
-    let mask = status
-        .lines()
-        .find_map(|line| line.strip_prefix("SigIgn:"))
-        .and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    mask.is_some_and(|mask| (mask >> (signal as u32 - 1)) & 1 == 1)
+/// Returns the mask of the signals that this process ignores.
+fn ignored_signals() -> u64 {
+    let status = Process::myself().and_then(|process| process.status());
+    status.map_or(0, |status| status.sigign)
+}
+
+fn is_in_mask(mask: u64, signal: Signal) -> bool {
+    (mask >> (signal as u32 - 1)) & 1 == 1
 }
 
 /// Returns `true` if a signal arriving `now` is distinct from the one that arrived at `last`.
@@ -104,11 +106,10 @@ mod tests {
 
     #[test]
     fn detects_ignored_sighup() {
-        let status = |mask| format!("Name:\tx\nSigIgn:\t{mask}\nSigCgt:\t1\n");
-        assert!(is_ignored(&status("0000000000001001"), Signal::SIGHUP));
-        assert!(is_ignored(&status("0000000000001002"), Signal::SIGINT));
-        assert!(!is_ignored(&status("0000000000001002"), Signal::SIGHUP));
-        assert!(!is_ignored("", Signal::SIGHUP));
+        assert!(is_in_mask(0x1001, Signal::SIGHUP));
+        assert!(!is_in_mask(0x1002, Signal::SIGHUP));
+        // The Rust runtime ignores this signal.
+        assert!(is_in_mask(ignored_signals(), Signal::SIGPIPE));
     }
 
     #[test]
