@@ -1,4 +1,4 @@
-//! YAML files: values with their positions, maps in file order, and parse errors.
+//! YAML files: values with their positions, maps in file order, parse errors, and writing.
 
 mod error_collection;
 mod error_messages;
@@ -8,6 +8,7 @@ mod remedies;
 
 pub use error_collection::{MAX_ERRORS, ParseOutcome, check};
 pub use remedies::{missing_field_remedy, unknown_field_remedy};
+pub use serde_saphyr::{FlowMap, FlowSeq};
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -15,7 +16,7 @@ use std::str::FromStr;
 
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{DeserializeOwned, Error, MapAccess, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A location in a file: a 1-based line and column, a line, or the whole file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -100,6 +101,27 @@ pub(crate) fn parse_with_kind<T: DeserializeOwned>(
     result.map_err(|error| error_messages::first_error(&error, bytes))
 }
 
+/// Serializes a value. Text that any YAML parser might read as another type, such as `no` or `1e3`,
+/// is quoted. A [`FlowMap`] or [`FlowSeq`] stays on one line.
+///
+/// # Panics
+///
+/// Panics if the `Serialize` implementation of `value` fails.
+pub fn to_string(value: &impl Serialize) -> String {
+    let options = serde_saphyr::ser_options! {
+        compact_list_indent: false,
+        prefer_block_scalars: false,
+    };
+    serde_saphyr::to_string_with_options(value, options).expect("the value can be serialized")
+}
+
+/// Like [`to_string`], but on one line and without a line break, as in `{a: [1, 2]}`.
+pub fn to_line(value: &impl Serialize) -> String {
+    let list = to_string(&FlowSeq([value]));
+    let line = list.strip_circumfix("[", "]\n");
+    line.expect("a flow sequence has brackets").to_owned()
+}
+
 fn options() -> serde_saphyr::Options {
     // `y`, `n`, `no` and `on` may be node names, so they must not parse as booleans.
     serde_saphyr::options! {
@@ -125,6 +147,12 @@ impl<'de, T: FromStr<Err: fmt::Display>> Deserialize<'de> for FromStrValue<T> {
             .parse()
             .map(Self)
             .map_err(Error::custom)
+    }
+}
+
+impl<T: fmt::Display> Serialize for FromStrValue<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(&self.0)
     }
 }
 
@@ -192,5 +220,31 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for OrderedMapVisitor<V> {
             entries.push(entry);
         }
         Ok(OrderedMap(entries))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn written_text_stays_text(
+            name in "no|on|y|null|~|1e3|0x1f|1\\.10|a: b|<<|---|a #b|[ -~\n\té]{0,12}|[a ]{100}",
+        ) {
+            let value = json!({ &name: [&name, { &name: &name }] });
+            for text in [to_string(&value), to_line(&value)] {
+                prop_assert_eq!(parse::<Value>(text.as_bytes()), Ok(value.clone()), "{}", text);
+            }
+        }
+    }
+
+    #[test]
+    fn words_of_yaml_1_1_are_quoted() {
+        let text = to_line(&["no", "on", "1e3", "paris"]);
+        assert_eq!(text, "[\"no\", \"on\", \"1e3\", paris]");
     }
 }

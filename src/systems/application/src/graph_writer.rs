@@ -1,94 +1,120 @@
 //! Writes an [`Application`] in the format of a service graph file.
 
+use serde::ser::SerializeMap;
+use serde::{Serialize, Serializer};
+
 use super::application::Application;
+use longhaul_core::yaml::{self, FlowMap};
 
 impl Application {
     /// Returns the application as YAML. The traffic between services is left to follow from the
     /// requests.
     pub fn to_yaml(&self) -> String {
-        let mut lines = vec![
-            "apiVersion: longhaul/v1".to_owned(),
-            "services:  # millicores, MiB".to_owned(),
-        ];
-        for (index, service) in self.graph.services.iter().enumerate() {
-            let is_pinned = self.pinned.contains(&index);
-            lines.push(format!(
-                "  - {{name: {}, cpu: {}, memory: {}{}}}",
-                scalar(&service.name),
-                service.cpu,
-                service.memory,
-                if is_pinned { ", pinned: true" } else { "" }
-            ));
-        }
-
-        lines.push("requests:".to_owned());
-        for (kind, request) in self.graph.requests.iter().enumerate() {
-            lines.push(format!("  {}:", scalar(&request.name)));
-            lines.push(format!("    weight: {}", self.weights[kind]));
-            let fields = self.call_lines(kind, 0);
-            lines.extend(fields.iter().map(|line| format!("    {line}")));
-        }
-        lines.join("\n") + "\n"
-    }
-
-    /// Returns the lines of a call's mapping, without indentation.
-    fn call_lines(&self, kind: usize, index: usize) -> Vec<String> {
-        let call = &self.graph.requests[kind].calls[index];
-        let mut lines = vec![format!(
-            "to: {}",
-            scalar(&self.graph.services[call.to].name)
-        )];
-        if let Some(time) = self.times.get(&(kind, index)) {
-            lines.push(format!("time: {}", time.mean));
-            lines.extend((time.cv > 0.0).then(|| format!("cv: {}", time.cv)));
-        }
-        for (name, bytes) in [
-            ("requestBytes", call.request_bytes),
-            ("responseBytes", call.response_bytes),
-        ] {
-            lines.extend((bytes > 0).then(|| format!("{name}: {bytes}")));
-        }
-
-        lines.extend((!call.steps.is_empty()).then(|| "then:".to_owned()));
-        for step in &call.steps {
-            let is_parallel = step.len() > 1;
-            lines.extend(is_parallel.then(|| "  - together:".to_owned()));
-            let indent = if is_parallel { "      " } else { "  " };
-            for inner in step {
-                let item = self.list_item(kind, *inner);
-                lines.extend(item.iter().map(|line| format!("{indent}{line}")));
-            }
-        }
-        lines
-    }
-
-    /// Returns a call as an item of a list, on one line if it makes no calls.
-    fn list_item(&self, kind: usize, index: usize) -> Vec<String> {
-        let lines = self.call_lines(kind, index);
-        if self.graph.requests[kind].calls[index].steps.is_empty() {
-            return vec![format!("- {{{}}}", lines.join(", "))];
-        }
-
-        let prefixes = std::iter::once("- ").chain(std::iter::repeat("  "));
-        prefixes
-            .zip(lines)
-            .map(|(prefix, line)| format!("{prefix}{line}"))
-            .collect()
+        let services = self.graph.services.iter().enumerate();
+        let services = services.map(|(index, service)| Service {
+            name: &service.name,
+            cpu: service.cpu,
+            memory: service.memory,
+            pinned: self.pinned.contains(&index),
+        });
+        yaml::to_string(&Document {
+            api_version: "longhaul/v1",
+            services: services.map(FlowMap).collect(),
+            requests: Requests(self),
+        })
     }
 }
 
-/// Quotes a name unless every YAML parser reads it as text.
-fn scalar(name: &str) -> String {
-    const KEYWORDS: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
-    let is_plain = name.starts_with(|c: char| c.is_ascii_alphabetic())
-        && name
-            .chars()
-            .all(|c| c.is_alphanumeric() || "-_.".contains(c))
-        && !KEYWORDS.contains(&name.to_ascii_lowercase().as_str());
-    if is_plain {
-        name.to_owned()
-    } else {
-        serde_json::Value::from(name).to_string()
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Document<'a> {
+    api_version: &'a str,
+    services: Vec<FlowMap<Service<'a>>>,
+    requests: Requests<'a>,
+}
+
+#[derive(Serialize)]
+struct Service<'a> {
+    name: &'a str,
+    cpu: u64,
+    memory: u64,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pinned: bool,
+}
+
+/// The first call of each kind of request, by name.
+struct Requests<'a>(&'a Application);
+
+impl Serialize for Requests<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let requests = self.0.graph.requests.iter().enumerate();
+        serializer.collect_map(requests.map(|(kind, request)| {
+            let first = Call {
+                application: self.0,
+                kind,
+                index: 0,
+            };
+            (&request.name, first)
+        }))
+    }
+}
+
+/// A call of a kind of request, with the calls that it causes.
+#[derive(Clone, Copy)]
+struct Call<'a> {
+    application: &'a Application,
+    kind: usize,
+    index: usize,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Step<'a> {
+    Last(FlowMap<Call<'a>>),
+    Calling(Call<'a>),
+    Parallel { together: Vec<Step<'a>> },
+}
+
+impl<'a> Call<'a> {
+    /// Returns the step that makes the calls with these `indices` at once.
+    fn step(self, indices: &[usize]) -> Step<'a> {
+        let calls = &self.application.graph.requests[self.kind].calls;
+        match *indices {
+            [index] if calls[index].steps.is_empty() => Step::Last(FlowMap(Self { index, ..self })),
+            [index] => Step::Calling(Self { index, ..self }),
+            _ => Step::Parallel {
+                together: indices.chunks(1).map(|one| self.step(one)).collect(),
+            },
+        }
+    }
+}
+
+impl Serialize for Call<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let graph = &self.application.graph;
+        let call = &graph.requests[self.kind].calls[self.index];
+        let mut map = serializer.serialize_map(None)?;
+        if self.index == 0 {
+            map.serialize_entry("weight", &self.application.weights[self.kind])?;
+        }
+        map.serialize_entry("to", &graph.services[call.to].name)?;
+        if let Some(time) = self.application.times.get(&(self.kind, self.index)) {
+            map.serialize_entry("time", &time.mean.to_string())?;
+            if time.cv > 0.0 {
+                map.serialize_entry("cv", &time.cv)?;
+            }
+        }
+        if call.request_bytes > 0 {
+            map.serialize_entry("requestBytes", &call.request_bytes)?;
+        }
+        if call.response_bytes > 0 {
+            map.serialize_entry("responseBytes", &call.response_bytes)?;
+        }
+        if !call.steps.is_empty() {
+            let steps: Vec<Step> = call.steps.iter().map(|step| self.step(step)).collect();
+            map.serialize_entry("then", &steps)?;
+        }
+        map.end()
     }
 }
 
@@ -105,7 +131,7 @@ services:
   - {name: "no", cpu: 3, memory: 4, pinned: true}
   - {name: "x: [y]", cpu: 5, memory: 6}
 requests:
-  "404": {to: a, weight: 0}
+  "1e3": {to: a, weight: 0}
   get:
     weight: 7
     to: a

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
 /// A document tree that preserves field order, unlike [`Value`], which sorts fields.
@@ -96,29 +96,20 @@ impl From<Value> for DocumentTree {
 /// Formats the tree as JSON, which is valid YAML.
 impl fmt::Display for DocumentTree {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Scalar(value) => write!(f, "{value}"),
-            Self::List(entries) => {
-                f.write_str("[")?;
-                for (number, entry) in entries.iter().enumerate() {
-                    write!(f, "{}{entry}", separator(number))?;
-                }
-                f.write_str("]")
-            }
-            Self::Fields(fields) => {
-                f.write_str("{")?;
-                for (number, (name, value)) in fields.iter().enumerate() {
-                    let name = Value::from(name.as_str());
-                    write!(f, "{}{name}:{value}", separator(number))?;
-                }
-                f.write_str("}")
-            }
-        }
+        f.write_str(&serde_json::to_string(self).map_err(|_| fmt::Error)?)
     }
 }
 
-fn separator(number: usize) -> &'static str {
-    if number > 0 { "," } else { "" }
+impl Serialize for DocumentTree {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Scalar(value) => value.serialize(serializer),
+            Self::List(entries) => entries.serialize(serializer),
+            Self::Fields(fields) => {
+                serializer.collect_map(fields.iter().map(|(name, value)| (name, value)))
+            }
+        }
+    }
 }
 
 impl<'de> Deserialize<'de> for DocumentTree {

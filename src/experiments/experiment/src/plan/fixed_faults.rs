@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::document_tree::DocumentTree;
-use super::yaml_writer;
 use longhaul_core::units::Span;
+use longhaul_core::yaml;
 
 /// A fault that a trial has drawn, as an entry of a timeline.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -34,6 +34,6 @@ impl FixedFault {
 impl std::fmt::Display for FixedFault {
     /// Formats the fault as it is written in a timeline.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&yaml_writer::inline(&self.entry()))
+        f.write_str(&yaml::to_line(&self.entry()))
     }
 }

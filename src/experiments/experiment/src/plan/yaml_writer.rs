@@ -1,94 +1,50 @@
 //! Writes a [`DocumentTree`] as YAML, in the layout of hand-written plans.
 
-use serde_json::Value;
+use serde::{Serialize, Serializer};
 
 use super::document_tree::DocumentTree;
-use longhaul_core::yaml;
+use longhaul_core::yaml::{self, FlowMap, FlowSeq};
 
-/// Maximum length of a list or a map that stays on one line.
+/// Maximum length of a map that stays on one line.
 const MAX_INLINE: usize = 90;
 
 pub(crate) fn document(fields: &[(String, DocumentTree)]) -> String {
-    let mut text = String::new();
-    write_fields(&mut text, fields, "");
-    text
+    yaml::to_string(&Block(fields))
 }
 
-fn write_fields(text: &mut String, fields: &[(String, DocumentTree)], indent: &str) {
-    let deeper = format!("{indent}  ");
-    for (name, value) in fields {
-        text.extend([indent, &string(name), ":"]);
-        let line = inline(value);
-        match value {
-            DocumentTree::Fields(fields) if line.len() > MAX_INLINE => {
-                text.push('\n');
-                write_fields(text, fields, &deeper);
+/// A map with one field a line.
+struct Block<'a>(&'a [(String, DocumentTree)]);
+
+impl Serialize for Block<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.iter().map(|(name, value)| (name, Compact(value))))
+    }
+}
+
+/// A value on one line, unless it is a long map or a list of maps.
+struct Compact<'a>(&'a DocumentTree);
+
+impl Serialize for Compact<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let is_map = |entry| matches!(entry, &DocumentTree::Fields(_));
+        match self.0 {
+            DocumentTree::Scalar(value) => value.serialize(serializer),
+            DocumentTree::List(entries) if entries.iter().any(is_map) => {
+                serializer.collect_seq(entries.iter().map(Compact))
             }
-            DocumentTree::List(entries)
-                if entries
-                    .iter()
-                    .any(|entry| matches!(entry, DocumentTree::Fields(_))) =>
-            {
-                text.push('\n');
-                for entry in entries {
-                    write_entry(text, entry, &deeper);
-                }
+            DocumentTree::List(_) => FlowSeq(self.0).serialize(serializer),
+            DocumentTree::Fields(fields) if yaml::to_line(self.0).len() > MAX_INLINE => {
+                Block(fields).serialize(serializer)
             }
-            _ => text.extend([" ", &line, "\n"]),
+            DocumentTree::Fields(_) => FlowMap(self.0).serialize(serializer),
         }
-    }
-}
-
-fn write_entry(text: &mut String, entry: &DocumentTree, indent: &str) {
-    text.extend([indent, "- "]);
-    let line = inline(entry);
-    match entry {
-        DocumentTree::Fields(fields) if line.len() > MAX_INLINE => {
-            let mut block = String::new();
-            write_fields(&mut block, fields, &format!("{indent}  "));
-            text.push_str(block.trim_start());
-        }
-        _ => text.extend([&line, "\n"]),
-    }
-}
-
-/// Formats a tree on one line.
-pub(super) fn inline(tree: &DocumentTree) -> String {
-    match tree {
-        DocumentTree::Scalar(Value::String(text)) => string(text),
-        DocumentTree::Scalar(value) => value.to_string(),
-        DocumentTree::List(entries) => {
-            let entries: Vec<String> = entries.iter().map(inline).collect();
-            format!("[{}]", entries.join(", "))
-        }
-        DocumentTree::Fields(fields) => {
-            let fields: Vec<String> = fields
-                .iter()
-                .map(|(name, value)| format!("{}: {}", string(name), inline(value)))
-                .collect();
-            format!("{{{}}}", fields.join(", "))
-        }
-    }
-}
-
-/// Formats a string, in quotation marks unless it reads the same without them.
-fn string(text: &str) -> String {
-    let quoted = Value::from(text);
-    let is_plain = text
-        .chars()
-        .all(|c| c.is_ascii_alphanumeric() || " ./_+-%".contains(c))
-        && text.starts_with(|first: char| first.is_ascii_alphanumeric())
-        && yaml::parse::<Value>(text.as_bytes()).is_ok_and(|value| value == quoted);
-    if is_plain {
-        text.to_owned()
-    } else {
-        quoted.to_string()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use serde_json::Value;
 
     use super::*;
 

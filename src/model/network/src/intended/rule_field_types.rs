@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{IgnoredAny, MapAccess, SeqAccess, Unexpected, Visitor};
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use longhaul_core::units::{Probability, Rate, UnitError};
 use longhaul_core::yaml::{FromStrValue, Located};
@@ -242,7 +242,7 @@ impl FromStr for RateOrNone {
 }
 
 /// Loss by the Gilbert–Elliott model.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct GilbertElliottSpec {
@@ -258,13 +258,6 @@ pub(super) struct GilbertElliottSpec {
 }
 
 impl GilbertElliottSpec {
-    pub(super) fn to_yaml(self) -> String {
-        format!(
-            "{{toBad: {}, toGood: {}, badLoss: {}, goodLoss: {}}}",
-            self.to_bad.0, self.to_good.0, self.bad_loss.0, self.good_loss.0
-        )
-    }
-
     pub(super) fn model(self) -> GilbertElliott {
         GilbertElliott {
             to_bad: self.to_bad.0,
@@ -276,13 +269,14 @@ impl GilbertElliottSpec {
 }
 
 /// Loss by the four-state model, with netem's parameter names and `tc`'s defaults.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct FourStateSpec {
     /// Probability that a burst of losses begins.
     p13: FromStrValue<Probability>,
     /// Probability that a burst ends. Default: 100% minus `p13`.
+    #[serde(skip_serializing_if = "Option::is_none")]
     p31: Option<FromStrValue<Probability>>,
     /// Probability of a good packet after a lost one within a burst. Default: 0%.
     #[serde(default = "never")]
@@ -296,18 +290,6 @@ pub(super) struct FourStateSpec {
 }
 
 impl FourStateSpec {
-    pub(super) fn to_yaml(self) -> String {
-        let p31 = self.p31.map(|p31| format!(", p31: {}", p31.0));
-        format!(
-            "{{p13: {}, p32: {}, p23: {}, p14: {}{}}}",
-            self.p13.0,
-            self.p32.0,
-            self.p23.0,
-            self.p14.0,
-            p31.unwrap_or_default()
-        )
-    }
-
     pub(super) fn model(self) -> FourStateLoss {
         FourStateLoss {
             p13: self.p13.0,

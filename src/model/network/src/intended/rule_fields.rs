@@ -295,7 +295,7 @@ impl RuleFieldValue for GilbertElliottSpec {
     }
 
     fn write(&self) -> String {
-        self.to_yaml()
+        yaml::to_line(self)
     }
 }
 
@@ -309,7 +309,7 @@ impl RuleFieldValue for FourStateSpec {
     }
 
     fn write(&self) -> String {
-        self.to_yaml()
+        yaml::to_line(self)
     }
 }
 
