@@ -39,27 +39,24 @@ pub(crate) enum Columns {
 
 impl Columns {
     pub(crate) fn line(self, time: &str, sample: &PathSample) -> String {
-        let [from, to] = [&sample.from, &sample.to].map(|name| {
-            let name = escape_formula(name);
-            if name.contains([',', '"']) {
-                format!("\"{}\"", name.replace('"', "\"\""))
-            } else {
-                name.into_owned()
-            }
-        });
-        let [delay, min, max] =
-            [sample.delay_ms, sample.min_ms, sample.max_ms].map(|ms| ms.unwrap_or(f64::NAN));
+        let [from, to] = [&sample.from, &sample.to].map(|name| escape_formula(name));
+        let [delay, min, max] = [sample.delay_ms, sample.min_ms, sample.max_ms]
+            .map(|ms| format!("{:.3}", ms.unwrap_or(f64::NAN)));
         let loss = sample.loss.map_or_else(
             || "NaN".to_owned(),
             |share| format!("{}%", (share * 1e4).round() / 1e2),
         );
-        let probes = sample.probes;
-        match self {
-            Self::Short => format!("{time},{from},{to},{delay:.3},{loss}\n"),
-            Self::Full => {
-                format!("{time},{from},{to},{delay:.3},{loss},{min:.3},{max:.3},{probes}\n")
-            }
-        }
+        let probes = sample.probes.to_string();
+        let cells = [time, &from, &to, &delay, &loss, &min, &max, &probes];
+        let width = match self {
+            Self::Short => 5,
+            Self::Full => cells.len(),
+        };
+
+        let mut writer = csv::Writer::from_writer(Vec::new());
+        writer.write_record(&cells[..width]).expect("writing to memory cannot fail");
+        let line = writer.into_inner().expect("writing to memory cannot fail");
+        String::from_utf8(line).expect("the cells are text")
     }
 
     /// Returns `true` if the last line of `tail` lacks only its line break, as after an editor.

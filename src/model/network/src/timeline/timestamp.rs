@@ -1,6 +1,7 @@
 //! Relative and absolute timestamps in traces ([`Timestamp`]).
 
-use std::time::UNIX_EPOCH;
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::Offset;
 
 use super::TimeOffsetError;
 use super::time_offset::parse_nanos;
@@ -66,53 +67,44 @@ impl Timestamp {
 /// Parses dates such as `2026-11-21`, `2026-11-21 10:00` or `2026-11-21T10:00:00.5+01:00` into
 /// nanoseconds since the Unix epoch. The default zone is UTC.
 fn date(text: &str) -> Option<u128> {
-    let (day, time) = text
-        .split_at_checked(10)
-        .filter(|(day, _)| day.as_bytes()[4] == b'-')?;
-    let (time, east) = split_zone(time.trim_start_matches(['T', 't', ' ']))?;
-    let time = match time.len() {
-        0 => "00:00:00".to_owned(),
-        5 => format!("{time}:00"),
-        _ => time.replace(',', "."),
-    };
-    let instant = humantime::parse_rfc3339_weak(&format!("{day} {time}")).ok()?;
-    let ns = i128::try_from(instant.duration_since(UNIX_EPOCH).ok()?.as_nanos()).ok()?;
-    u128::try_from(ns - i128::from(east) * 60_000_000_000).ok()
+    let (day, time) = split_date(text)?;
+    // Programs print zones as in `10:00 UTC` and `10:00 +0100`, and ISO 8601 has neither form.
+    let time = time.replace(' ', "").replace("UTC", "Z").replace("GMT", "Z");
+    let text = [day, &time].concat();
+    let pieces = Pieces::parse(&text).ok()?;
+    // A zone's name, as in `[Europe/Paris]`, is not looked up.
+    let default = pieces.time_zone_annotation().is_none().then_some(Offset::UTC);
+    let offset = pieces.to_numeric_offset().or(default)?;
+    let time = pieces.date().to_datetime(pieces.time().unwrap_or_default());
+    offset.to_timestamp(time).ok()?.as_nanosecond().try_into().ok()
 }
 
 /// Returns `true` if a valid timestamp has a time of day, but no zone.
 pub(super) fn lacks_zone(text: &str) -> bool {
-    text.get(10..).is_some_and(|time| {
-        time.contains(':') && split_zone(time).is_some_and(|(rest, _)| rest == time)
+    split_date(text).is_some_and(|(_, time)| {
+        !time.is_empty() && !time.contains(['+', '-', 'Z', 'z', 'T'])
     })
 }
 
-/// Splits a time of day from its zone, given in minutes east of UTC.
-fn split_zone(time: &str) -> Option<(&str, i32)> {
-    if let Some(time) = ["Z", "z", "UTC", "GMT"]
-        .into_iter()
-        .find_map(|zone| time.strip_suffix(zone))
-    {
-        return Some((time.trim_end(), 0));
-    }
-    let Some(sign) = time.find(['+', '-', '−']) else {
-        return Some((time, 0));
-    };
-    let (time, zone) = time.split_at(sign);
-    let digits: String = zone.chars().skip(1).filter(|c| *c != ':').collect();
-    let number: i32 = digits.parse().ok()?;
-    let minutes = match digits.len() {
-        2 if number < 24 => number * 60,
-        4 if number < 2400 && number % 100 < 60 => number / 100 * 60 + number % 100,
-        _ => return None,
-    };
-    let east = if zone.starts_with('+') { 1 } else { -1 };
-    Some((time.trim_end(), east * minutes))
+/// Splits a date after the separator before its time of day. Returns `None` for a number, although
+/// `20261121` is a date in ISO 8601.
+fn split_date(text: &str) -> Option<(&str, &str)> {
+    let is_date = text.as_bytes().get(4) == Some(&b'-');
+    is_date.then(|| text.split_at_checked(11).unwrap_or((text, "")))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_time_of_day_can_lack_a_zone() {
+        assert!(lacks_zone("2023-11-14T10:00"));
+        for rest in ["", " 10:00Z", " 10:00 UTC", " 10:00 GMT", "T10:00-01:00"] {
+            assert!(!lacks_zone(&format!("2023-11-14{rest}")), "{rest}");
+        }
+        assert!(!lacks_zone("1700000000000.5"));
+    }
 
     #[test]
     fn parses_all_timestamp_formats() {
@@ -127,6 +119,8 @@ mod tests {
             "2023-11-14 22:13:20.000 UTC",
             "2023-11-14 22:13:20,000",
             "2023-11-14T23:13:20+01:00",
+            "2023-11-14 22:13:20 GMT",
+            "2023-11-14 23:13:20 +0100",
             "2023-11-14 17:43:20-0430",
         ] {
             let expected = Ok(Timestamp::Clock(1_700_000_000_000_000_000));
@@ -149,7 +143,10 @@ mod tests {
             "14.11.2023",
             "2023-11-14 10:00 CET",
             "2023-11-14é",
-            "2023-11-14 10:00+25:00",
+            "2023-11-14T10:00[Europe/Paris]",
+            "2023-02-30",
+            "1969-12-31",
+            "2023-11-14 10:00+26:00",
             "2023-11-14 10:00+01:60",
             "20231114100000",
             "202311141000",
