@@ -15,6 +15,7 @@ use super::output_formatting::json_instead;
 use longhaul_console::output;
 use longhaul_core::message::Message;
 use longhaul_core::remedy;
+use longhaul_core::text_decoding::decode;
 use longhaul_core::{formats, storage};
 use longhaul_experiment::report::history_picture;
 use longhaul_experiment::result_table::ResultTable;
@@ -84,10 +85,9 @@ fn read(files: &[PathBuf]) -> anyhow::Result<History> {
                 "{name}: the histories may have at most {MAX_BYTES} bytes; check each key by itself"
             )
         })?;
+        let text = decode(&bytes).with_context(|| name.clone())?;
         history
-            .add(&String::from_utf8_lossy(&bytes), &name, |node| {
-                Some(node.to_owned())
-            })
+            .add(&text, &name, |node| Some(node.to_owned()))
             .map_err(|error| anyhow::anyhow!("{name}: {}", with_example(&error)))?;
     }
     Ok(history)

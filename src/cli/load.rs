@@ -307,8 +307,8 @@ fn mix(args: &LoadArgs) -> anyhow::Result<Option<RequestMix>> {
         return Ok(None);
     };
     let name = path.display().to_string();
-    let bytes = limited_reader::read(path).with_context(|| format!("cannot read {name}"))?;
-    let mix = RequestMix::read(&name, &bytes, args.mix.as_ref(), args.seed)?;
+    let text = limited_reader::read(path).with_context(|| format!("cannot read {name}"))?;
+    let mix = RequestMix::read(&name, text.as_bytes(), args.mix.as_ref(), args.seed)?;
     Ok(Some(mix))
 }
 

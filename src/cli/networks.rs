@@ -11,8 +11,7 @@ use super::output_formatting::{json_instead, table};
 use super::terminal::{columns, hanging};
 use longhaul_core::formats;
 use longhaul_core::topology::NodeName;
-use longhaul_formats::RegionTable;
-use longhaul_formats::internal::{ASSUMED_LOCAL_DELAY, CLOUD_PROVIDERS, has_local_delays};
+use longhaul_formats::{ASSUMED_LOCAL_DELAY, CLOUD_PROVIDERS, RegionTable, has_local_delays};
 use longhaul_network::intended::AccessProfile;
 
 /// List the built-in cloud regions and access profiles.

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::json_option::JsonOutputArgs;
 use super::terminal::hanging;
 use longhaul_core::formats::WithFormat;
-use longhaul_formats::internal::cloud_selection;
+use longhaul_formats::cloud_selection;
 use longhaul_policies::parameters::Definition;
 use longhaul_shaping::Backend;
 

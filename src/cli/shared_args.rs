@@ -1,6 +1,5 @@
 //! Arguments that several subcommands share: the matrix to read, the backend to use.
 
-use std::borrow::Cow;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -13,10 +12,8 @@ use longhaul_console::backend_option::BackendArgs;
 use super::matrix::MatrixSource;
 use longhaul_core::limited_reader;
 use longhaul_core::program::time;
-use longhaul_core::text_decoding::decode;
 use longhaul_core::units::{Delay, Probability, Rate, Rtt, Span};
-use longhaul_formats::Quantity;
-use longhaul_formats::internal::{SheetChoice, read_table_file};
+use longhaul_formats::{Quantity, SheetChoice, read_table_file};
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::Tolerance;
 use longhaul_network::intended::{ImpairmentTableFiles, IntendedNetwork, LookupNode};
@@ -25,17 +22,16 @@ use longhaul_testbed::MeasureOptions;
 use longhaul_testbed::port::BackendChoices;
 use longhaul_verify::default_probes;
 
-/// Reads a file as text, in any of the encodings supported for tables.
+/// Reads a file as text.
 pub(super) fn read_text(path: &Path) -> anyhow::Result<String> {
-    let text = limited_reader::read(path).and_then(|bytes| decode(&bytes).map(Cow::into_owned));
+    let text = limited_reader::read(path);
     // Format the error instead of chaining it: its message already includes the cause.
     text.map_err(|problem| anyhow::anyhow!("{}: {problem}", path.display()))
 }
 
 /// Reads a table as text. For a workbook, reads its only non-empty sheet.
 pub(super) fn table_text(path: &Path) -> anyhow::Result<String> {
-    let file = read_table_file(path, SheetChoice::Only)?;
-    Ok(decode(&file.bytes)?.into_owned())
+    Ok(read_table_file(path, SheetChoice::Only)?.text)
 }
 
 /// The matrix of a command that applies it, with what its paths do beyond delay.

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use longhaul_core::message::Message;
 use longhaul_core::units::Delay;
-use longhaul_formats::internal::cloud_selection;
+use longhaul_formats::cloud_selection;
 use longhaul_jobs::wrap::WrapSummary;
 use longhaul_network::intended::{AccessProfile, NameScope};
 use longhaul_shaping::{Impairment, Row, RowPath};

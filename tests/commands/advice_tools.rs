@@ -213,11 +213,3 @@ fn suggested_fixes_for_tcconfig_work() {
     let command = "matrix convert --from tcconfig a=in b=empty";
     follow(command, RULE, &steps, "a,0,5");
 }
-
-#[test]
-fn reads_log_in_windows_code_page() {
-    let log = b"Ping wird ausgef\x81hrt f\x81r b [10.0.0.2] mit 32 Bytes Daten:\r\n\
-                Antwort von 10.0.0.2: Bytes=32 Zeit=10ms TTL=64\r\n";
-    let answer = crate::refusals::longhaul(PAIR, &[("in", log)]);
-    assert_eq!(answer, (Some(0), String::new()));
-}

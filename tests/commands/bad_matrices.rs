@@ -60,7 +60,7 @@ fn rejects_bad_files() {
         (PLAIN, ",a,b\n", "net.csv: … a header but no delays … row of delays"),
         (PLAIN, "0\n", "net.csv: … at least 2 nodes … has 1"),
         (PLAIN, ",a\na,0\n", "net.csv: … at least 2 nodes … has 1"),
-        (PLAIN, "0,3\n\0\u{1}\u{2}\n", "net.csv: … binary (NUL byte at offset 4) … CSV"),
+        (PLAIN, "0,3\n\0\u{1}\u{2}\n", "net.csv: line 2 has a NUL byte, so the file is binary … text file"),
         (PLAIN, "lat,lon,loc\n48.9,2.3,Paris\n59.9,10.7,Oslo\n",
          "net.csv:1: … coordinates but no delays … compute … `longhaul matrix generate cities`"),
         (PLAIN, ",1,2\n1,,3\n2,3,\n",
@@ -234,11 +234,11 @@ fn rejects_bad_graphml() {
 fn rejects_bad_encodings() {
     let check = |matrix: &[u8]| longhaul("matrix check net.csv", &[("net.csv", matrix)]);
     let western = [
-        "net.csv: byte 0xe3 at offset 1 is not UTF-8 (in `São`, read as Windows-1252); save the file as \
-         UTF-8 text (\"CSV UTF-8\" in spreadsheets)",
+        "net.csv: line 1 is not UTF-8 (in `S\u{fffd}o`); save the file as UTF-8 (\"CSV UTF-8\" in \
+         spreadsheets), or convert it from its encoding, as in `iconv -f WINDOWS-1252 -t UTF-8 FILE`",
     ];
     assert_errors(&check(b"S\xe3o Paulo,Paris\n0,3\n3,0\n"), &western);
-    let utf_16 = ["net.csv: the file is truncated UTF-16; save it as UTF-8"];
+    let utf_16 = ["net.csv: line 2 is not valid UTF-16, so the file is cut off"];
     assert_errors(&check(b"\xff\xfe0\0,\x003\0\n\x003\0,\x000\0\n"), &utf_16);
 }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use longhaul_agent_client::inventory;
 use longhaul_core::limited_reader;
-use longhaul_formats::internal;
 use longhaul_policies::chains::integer_program;
 
 use longhaul_core::yaml;
@@ -29,12 +28,15 @@ fn limits() -> BTreeMap<&'static str, String> {
         ("nodes of a delay matrix", longhaul_matrix::MAX_NODES as u64),
         (
             "nodes of a topology, with its bridges",
-            internal::MAX_TOPOLOGY_NODES as u64,
+            longhaul_formats::MAX_TOPOLOGY_NODES as u64,
         ),
         ("values in a YAML file", yaml::MAX_VALUES as u64),
         ("YAML nesting depth", yaml::MAX_DEPTH as u64),
-        ("cells of a sheet", internal::MAX_SHEET_CELLS),
-        ("keys in JSON records", internal::MAX_RECORD_KEYS as u64),
+        ("cells of a sheet", longhaul_formats::MAX_SHEET_CELLS),
+        (
+            "keys in JSON records",
+            longhaul_formats::MAX_RECORD_KEYS as u64,
+        ),
         ("steps of a replay", timeline::MAX_SWITCHES as u64),
         (
             "ratio of the longest averaged Mahimahi trace to the shortest",
@@ -100,18 +102,22 @@ fn limits() -> BTreeMap<&'static str, String> {
         ),
         (
             "probes in the logs of `ping -D`",
-            internal::MAX_PING_PROBES,
+            longhaul_formats::MAX_PING_PROBES,
             "",
         ),
         (
             "RIPE Atlas file",
-            internal::MAX_ATLAS_BYTES as u64 >> 20,
+            longhaul_formats::MAX_ATLAS_BYTES as u64 >> 20,
             "MiB",
         ),
-        ("Excel workbook", internal::MAX_WORKBOOK_BYTES >> 20, "MiB"),
+        (
+            "Excel workbook",
+            longhaul_formats::MAX_WORKBOOK_BYTES >> 20,
+            "MiB",
+        ),
         (
             "Excel workbook, unpacked",
-            internal::MAX_UNPACKED_BYTES >> 20,
+            longhaul_formats::MAX_UNPACKED_BYTES >> 20,
             "MiB",
         ),
         ("length of a replay", replay, "days"),

@@ -14,6 +14,7 @@ mod cli_help;
 mod console_blocks;
 mod documented_commands;
 mod empty_gates;
+mod encodings;
 mod example_files;
 mod experiment_docs;
 mod host_arguments;

@@ -7,11 +7,10 @@ use anyhow::{Context, bail};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 use longhaul_core::limited_reader::LimitedReader;
-use longhaul_core::text_decoding::TextDecodeError;
 use longhaul_core::topology::NodeName;
 use longhaul_formats::{
-    AddressList, DelayUnit, FormatReader, NAMED_FORMATS, NamedFormat, PingLog, Problem, ReadError,
-    ReadOptions, read_bytes, to_tcconfig,
+    AddressList, DelayUnit, FormatReader, NAMED_FORMATS, NamedFormat, PingLog, ReadError,
+    ReadOptions, SheetChoice, read_bytes, read_table_file, to_tcconfig,
 };
 use longhaul_matrix::DelayMatrix;
 use longhaul_netns::addressing;
@@ -140,25 +139,12 @@ fn read_input(path: &Path) -> Result<Vec<u8>, ReadError> {
     }
 }
 
-/// Reads the output of a tool. Unlike a table, it may have any number of lines and be in the code
-/// page of a Windows console.
+/// Reads the output of a tool. Unlike a matrix, a file of it may have any number of lines.
 fn log_bytes(path: &Path) -> Result<Vec<u8>, ReadError> {
-    const MAX_BYTES: u64 = 1 << 30;
-    read_input(path).or_else(|error| {
-        let is_log = matches!(
-            *error.problem,
-            Problem::TooManyNodes | Problem::Text(TextDecodeError::NotUtf8 { .. })
-        );
-        // Only a regular file can be read again.
-        let is_file = path != Path::new("-")
-            && path
-                .metadata()
-                .is_ok_and(|file| file.is_file() && file.len() <= MAX_BYTES);
-        if is_log && is_file {
-            return std::fs::read(path).map_err(|_| error);
-        }
-        Err(error)
-    })
+    if path == Path::new("-") {
+        return read_input(path);
+    }
+    Ok(read_table_file(path, SheetChoice::Only)?.text.into_bytes())
 }
 
 fn split_name(input: &str) -> anyhow::Result<(&str, &str)> {

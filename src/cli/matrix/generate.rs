@@ -12,9 +12,7 @@ use super::input_options::shown;
 use super::output_options::MatrixOutputArgs;
 use super::worksheet_option::SheetArg;
 use longhaul_core::units::{Delay, Rtt};
-use longhaul_formats::generate::{
-    Cities, Random, Regions, Spread, parse_cities_with_note, parse_pairs,
-};
+use longhaul_formats::generate::{Cities, Random, Regions, Spread, parse_cities, parse_pairs};
 use longhaul_matrix::DelayMatrix;
 
 /// Generate a matrix from a model or from partial data
@@ -256,7 +254,7 @@ fn cities(args: &CitiesArgs) -> anyhow::Result<DelayMatrix> {
     } = args;
     let bytes = args.sheet.read_matrix(&args.cities)?;
     args.sheet.check_used()?;
-    let (list, note) = parse_cities_with_note(&shown(&args.cities), &bytes)?;
+    let (list, note) = parse_cities(&shown(&args.cities), &bytes)?;
     let mut matrix = Cities {
         cities: &list,
         base,
@@ -305,7 +303,7 @@ fn table(args: &TableArgs) -> anyhow::Result<DelayMatrix> {
         Some(file) => {
             let name = file.display().to_string();
             let bytes = split.sheet.read_companion(file)?;
-            let (spread, note) = Spread::listed_with_note(&table, &name, &bytes, *within)?;
+            let (spread, note) = Spread::listed(&table, &name, &bytes, *within)?;
             if let Some(note) = note {
                 print_note(&format!("{name}: {note}"));
             }

@@ -15,8 +15,9 @@ use crate::cli::output_formatting::stem;
 use crate::cli::trace_selection::TraceSelectionArgs;
 use longhaul_core::file_kind::FileKind;
 use longhaul_formats::csv::{CsvOptions, to_csv};
-use longhaul_formats::internal::{NonDelayImpairments, import};
-use longhaul_formats::{Problem, ReadOptions, RegionTable, RowEnds, RttSplit, parse_table};
+use longhaul_formats::{
+    NonDelayImpairments, Problem, ReadOptions, RegionTable, RowEnds, RttSplit, import, parse_table,
+};
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::{
     ImpairmentTableFiles, IntendedNetwork, LookupNode, NetworkLoadError, is_impairment_file,

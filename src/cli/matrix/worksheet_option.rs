@@ -7,8 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::ensure;
 use clap::Args;
 
-use longhaul_formats::ReadError;
-use longhaul_formats::internal::{SheetChoice, TableFile, read_matrix_file, read_table_file};
+use longhaul_formats::{ReadError, SheetChoice, TableFile, read_matrix_file, read_table_file};
 
 // The option applies to every workbook among the inputs, including those named by an impairment
 // file, so whether it was used is only known after all are read.
@@ -36,7 +35,7 @@ impl SheetArg {
     /// itself was not a workbook.
     pub(in crate::cli) fn read_companion(&self, path: &Path) -> Result<Vec<u8>, ReadError> {
         if self.has_read_workbook.load(Ordering::Relaxed) {
-            return Ok(read_table_file(path, SheetChoice::Only)?.bytes);
+            return Ok(read_table_file(path, SheetChoice::Only)?.text.into_bytes());
         }
         self.read_table(path)
     }
@@ -64,6 +63,6 @@ impl SheetArg {
     fn take(&self, file: TableFile) -> Vec<u8> {
         self.has_read_workbook
             .fetch_or(file.is_workbook, Ordering::Relaxed);
-        file.bytes
+        file.text.into_bytes()
     }
 }

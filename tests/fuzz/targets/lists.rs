@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use longhaul_core::topology::NodeName;
 use longhaul_formats::generate::parse_cities;
-use longhaul_formats::internal::PingLogs;
 use longhaul_formats::{
-    AddressList, FormatReader, NAMED_FORMATS, PingLog, ReadError, parse_pings, parse_tcconfig,
-    to_tcconfig,
+    AddressList, FormatReader, NAMED_FORMATS, PingLog, PingLogs, ReadError, parse_pings,
+    parse_tcconfig, to_tcconfig,
 };
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::timeline::{TraceInput, TraceOptions};
@@ -232,7 +231,7 @@ pub(crate) fn pairs(bytes: &[u8]) {
 pub(crate) fn cities(bytes: &[u8]) {
     match parse_cities("cities.csv", bytes) {
         Err(error) => claims::refusal(&error, bytes),
-        Ok(cities) => {
+        Ok((cities, _)) => {
             for pair in cities.windows(2) {
                 let (there, back) = (pair[0].distance_km(&pair[1]), pair[1].distance_km(&pair[0]));
                 assert!(

@@ -153,7 +153,7 @@ pub(crate) fn topology(bytes: &[u8]) {
         Ok(paths) => paths,
         Err(error) => return claims::refusal(&error, bytes),
     };
-    if let Some(paths) = &paths {
+    if let Some((paths, _)) = &paths {
         let n = paths.matrix.len();
         assert_eq!(paths.effects.len(), n * n);
         let delays = paths.effects.iter().map(|effects| effects.delay);
@@ -163,7 +163,7 @@ pub(crate) fn topology(bytes: &[u8]) {
         return;
     };
     match parse_schedule("file", text) {
-        Ok(Some(schedule)) => {
+        Ok(Some((schedule, _))) => {
             let ats = schedule.steps.iter().map(|step| step.at);
             assert!(ats.is_sorted_by(|earlier, later| earlier < later));
             assert_eq!(schedule.steps[0].at, Span::ZERO);

@@ -10,8 +10,8 @@ use crate::cli::matrix::input_notes::noted;
 use longhaul_core::topology::NodeName;
 use longhaul_core::topology::lookup::host_names;
 use longhaul_core::units::Delay;
+use longhaul_formats::cloud_selection;
 use longhaul_formats::csv::{CsvOptions, to_csv};
-use longhaul_formats::internal::cloud_selection;
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::{ImpairmentTableFiles, IntendedNetwork};
 

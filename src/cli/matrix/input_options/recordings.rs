@@ -7,8 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::{SplitRtt, shown};
 use crate::cli::matrix::print_note;
 use longhaul_formats::csv::{CsvOptions, to_csv};
-use longhaul_formats::internal::open_regular_file;
-use longhaul_formats::{ReadError, ReadOptions, RegionTable};
+use longhaul_formats::{ReadError, ReadOptions, RegionTable, open_regular_file};
 use longhaul_network::timeline::{TraceInput, TraceOptions, TraceSample, TraceScan};
 
 /// State that the copies of the options share.

@@ -213,14 +213,15 @@ fn section<T, U>(
 impl Config {
     /// Reads a configuration file. Paths in it are relative to its folder.
     pub fn read(path: &Path) -> anyhow::Result<Self> {
-        let bytes = limited_reader::read(path)
+        let config = limited_reader::read(path)
             .with_context(|| format!("cannot read {}", path.display()))?;
         let folder = path.parent().map_or_else(PathBuf::new, Path::to_path_buf);
         let text = |file: &Path| {
             limited_reader::read(&folder.join(file))
+                .map(String::into_bytes)
                 .with_context(|| format!("cannot read {}", folder.join(file).display()))
         };
-        let config = Self::parse(&path.display().to_string(), &bytes, &text)?;
+        let config = Self::parse(&path.display().to_string(), config.as_bytes(), &text)?;
         Ok(Self {
             state: folder.join(config.state),
             log: config.log.map(|file| folder.join(file)),

@@ -104,9 +104,9 @@ impl TrafficObservationConfig {
         let window = self.window().as_duration();
         let mut immovable = vec![None; domains.services.len()];
         let traffic = if let Some(file) = &self.file {
-            let bytes = limited_reader::read(file)
+            let text = limited_reader::read(file)
                 .with_context(|| format!("cannot read {}", file.display()))?;
-            TrafficGraph::from_csv(&file.display().to_string(), &bytes, window)?
+            TrafficGraph::from_csv(&file.display().to_string(), text.as_bytes(), window)?
         } else {
             let namespace = self.namespace.as_deref().unwrap_or_default();
             let kubectl = Kubectl::from_environment(self.context.as_deref(), None)?;

@@ -11,6 +11,7 @@ use flate2::bufread::MultiGzDecoder;
 use crate::plan::traced_application;
 use longhaul_application::traces::{self, HEAD_BYTES, ImportedTraces, TraceError};
 use longhaul_core::limited_reader::{LimitedReader, MAX_FILE_BYTES};
+use longhaul_core::text_decoding::TextReader;
 use longhaul_formats::{ReadError, read_bytes};
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
@@ -32,7 +33,9 @@ pub fn has_traces(path: &Path) -> bool {
         && let Ok(file) = open(path)
     {
         // Damage is reported when the whole file is read.
-        let _ = file.take(HEAD_BYTES as u64).read_to_end(&mut head);
+        let _ = TextReader::new(file)
+            .take(HEAD_BYTES as u64)
+            .read_to_end(&mut head);
     }
     traces::recognises(&head)
 }
@@ -46,8 +49,10 @@ pub fn import(path: &Path) -> Result<ImportedTraces, TraceError> {
         return Err(too_large());
     }
 
-    let mut content = open(path).map_err(TraceError::Read)?.take(MAX_FILE_BYTES);
-    let imported = traces::import(BufReader::new(&mut content));
+    let mut content = open(path)
+        .map_err(|error| TraceError::Read(error.into()))?
+        .take(MAX_FILE_BYTES);
+    let imported = traces::import(&mut content);
     if content.limit() == 0 {
         return Err(too_large());
     }
@@ -64,8 +69,9 @@ pub fn read_plan_input(path: &Path) -> Result<Vec<u8>, ReadError> {
 }
 
 fn too_large() -> TraceError {
-    TraceError::Read(io::Error::other(format!(
+    let error = io::Error::other(format!(
         "traces are limited to {} GiB, also when unpacked; export a shorter period",
         MAX_FILE_BYTES >> 30
-    )))
+    ));
+    TraceError::Read(error.into())
 }

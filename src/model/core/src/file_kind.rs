@@ -179,8 +179,7 @@ fn head(bytes: &[u8]) -> std::borrow::Cow<'_, str> {
 
 /// Returns the keys that start a line. This also works for a file that cannot be parsed.
 fn top_level_keys(text: &str) -> Vec<&str> {
-    let lines = text.trim_start_matches('\u{feff}').lines();
-    lines
+    text.lines()
         .filter_map(|line| Some(line.split_once(':')?.0))
         .filter(|key| key.bytes().all(|byte| byte.is_ascii_alphabetic()))
         .collect()

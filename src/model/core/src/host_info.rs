@@ -76,5 +76,8 @@ fn cpu_times() -> Option<(u64, u64)> {
     let cpu = KernelStats::current().ok()?.total;
     let steal = cpu.steal?;
     let system = cpu.system + cpu.irq? + cpu.softirq?;
-    Some((steal, cpu.user + cpu.nice + system + cpu.idle + cpu.iowait? + steal))
+    Some((
+        steal,
+        cpu.user + cpu.nice + system + cpu.idle + cpu.iowait? + steal,
+    ))
 }

@@ -66,9 +66,8 @@ impl<R: Read> Read for LimitedReader<R> {
     }
 }
 
-/// Reads `path` and converts its contents to UTF-8, detecting the encoding as the table parser
-/// does.
-pub fn read(path: &Path) -> Result<Vec<u8>, TextDecodeError> {
+/// Reads the text in `path`.
+pub fn read(path: &Path) -> Result<String, TextDecodeError> {
     collect(LimitedReader::open(path)?, MAX_FILE_BYTES, |_| Ok(()))
 }
 
@@ -82,7 +81,10 @@ mod tests {
     #[test]
     fn size_limit_applies_only_to_streams() {
         let zeros = read(Path::new("/dev/zero")).unwrap_err();
-        assert!(matches!(zeros, TextDecodeError::Binary(0)), "{zeros}");
+        assert!(
+            matches!(zeros, TextDecodeError::Binary { line: 1 }),
+            "{zeros}"
+        );
         let folder = tempfile::tempdir().unwrap();
         let pipe = folder.path().join("pipe");
         nix::unistd::mkfifo(&pipe, nix::sys::stat::Mode::S_IRWXU).unwrap();

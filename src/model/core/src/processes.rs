@@ -85,7 +85,10 @@ mod tests {
         nix::sys::prctl::set_name(c"a) \xc3 (b").expect("a thread can name itself");
         let thread = nix::unistd::gettid();
         assert_eq!(stat(thread).map(|stat| stat.state), Some('R'));
-        assert_eq!(status(thread).map(|status| status.tgid), Some(Pid::this().as_raw()));
+        assert_eq!(
+            status(thread).map(|status| status.tgid),
+            Some(Pid::this().as_raw())
+        );
     }
 
     #[test]

@@ -1,315 +1,267 @@
-//! Decodes bytes as text: byte-order marks, UTF-16, spreadsheet code pages and size limits.
+//! Decodes users' files as text: UTF-8, or UTF-16 with a byte-order mark. Nothing is guessed.
 
 use std::borrow::Cow;
-use std::io::Read;
+use std::io::{self, BufRead, Read};
 
-use encoding_rs::{WINDOWS_1250, WINDOWS_1252};
+use encoding_rs::{Decoder, Encoding, UTF_8};
 
 use crate::remedy;
 use crate::sanitize::excerpt;
 
-/// Number of bytes checked before the rest of a stream is read; enough to detect binary data and to
-/// cover any header.
+/// Number of bytes checked before the rest of a stream is read; enough to cover any header.
 pub const HEAD_BYTES: u64 = 4 << 20;
+
+/// Number of bytes of a stream that are decoded at a time.
+const CHUNK_BYTES: u64 = 64 << 10;
 
 /// An error reading or decoding text.
 #[derive(Debug, thiserror::Error)]
 pub enum TextDecodeError {
     #[error("{}", describe_io(.0))]
-    Io(#[from] std::io::Error),
+    Io(#[source] io::Error),
     #[error("the file exceeds the size limit of {0} bytes")]
     TooLarge(u64),
     #[error(
-        "the file is binary (NUL byte at offset {0}); expected a text file, such as CSV, JSON or \
-         YAML"
+        "the file is a workbook or another ZIP archive, but a text file is expected; save the \
+         table as CSV"
     )]
-    Binary(usize),
-    #[error("the file is truncated UTF-16; save it as UTF-8")]
-    Utf16,
+    Archive,
     #[error(
-        "byte {byte:#04x} at offset {offset} is not UTF-8{}; save the file as UTF-8 text (\"CSV UTF-8\" in spreadsheets)",
-        near.as_ref().map_or(String::new(), |near| format!(" (in `{near}`, read as Windows-1252)"))
+        "line {line} has a NUL byte, so the file is binary, or UTF-16 without a byte-order mark; \
+         pass a text file, or convert it with `iconv -f UTF-16LE -t UTF-8 FILE`"
     )]
-    NotUtf8 {
-        /// The 0-based offset of the first byte that is not UTF-8.
-        offset: usize,
-        byte: u8,
-        /// The word around the invalid byte, decoded as Windows-1252, if it is alphanumeric.
-        near: Option<String>,
-    },
+    Binary { line: u64 },
+    #[error(
+        "line {line} is not valid UTF-16, so the file is cut off or damaged; save it again, or \
+         keep its valid part with `iconv -c -f UTF-16 -t UTF-8 FILE`"
+    )]
+    Utf16 { line: u64 },
+    #[error(
+        "line {line} is not UTF-8 (in `{word}`); save the file as UTF-8 (\"CSV UTF-8\" in \
+         spreadsheets), or convert it from its encoding, as in `iconv -f WINDOWS-1252 -t UTF-8 FILE`"
+    )]
+    NotUtf8 { line: u64, word: String },
+}
+
+impl From<io::Error> for TextDecodeError {
+    /// Unwraps the error of a [`TextReader`].
+    fn from(error: io::Error) -> Self {
+        error.downcast().unwrap_or_else(Self::Io)
+    }
 }
 
 /// Returns a user-facing message for an error that occurred while reading a file.
-pub fn describe_io(error: &std::io::Error) -> String {
+pub fn describe_io(error: &io::Error) -> String {
     match error.kind() {
-        std::io::ErrorKind::NotFound => {
+        io::ErrorKind::NotFound => {
             let suffix = remedy::missing_path(error).map(remedy::missing_file_suffix);
             format!("there is no such file{}", suffix.unwrap_or_default())
         }
-        std::io::ErrorKind::PermissionDenied => {
+        io::ErrorKind::PermissionDenied => {
             "permission denied; check the file's mode and owner".to_owned()
         }
         _ => format!("cannot be read: {error}"),
     }
 }
 
-/// Reads a stream of at most `max_bytes` bytes and returns it as UTF-8.
-///
-/// Stops after [`HEAD_BYTES`] if the data is binary or `check_head` fails, so an endless stream is
-/// rejected early.
-pub fn collect<E: From<TextDecodeError>>(
-    mut reader: impl Read,
-    max_bytes: u64,
-    check_head: impl FnOnce(&[u8]) -> Result<(), E>,
-) -> Result<Vec<u8>, E> {
-    let mut bytes = Vec::new();
-    reader
-        .by_ref()
-        .take(HEAD_BYTES)
-        .read_to_end(&mut bytes)
-        .map_err(TextDecodeError::Io)?;
-    if Encoding::detect(&bytes) == Encoding::Bytes {
-        check_binary(&bytes)?;
-        if bytes.len() as u64 == HEAD_BYTES {
-            check_head(&bytes)?;
+/// Decodes a whole file, without its byte-order mark. UTF-8 is not copied.
+pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, TextDecodeError> {
+    decode_at(bytes, 1)
+}
+
+/// Decodes a part of a file, which starts in line `line`.
+pub fn decode_at(bytes: &[u8], line: u64) -> Result<Cow<'_, str>, TextDecodeError> {
+    let (text, encoding, is_malformed) = UTF_8.decode(bytes);
+    check(&text, line, is_malformed.then_some(encoding))?;
+    Ok(text)
+}
+
+/// Fails if decoded `text` is binary data, or was `malformed` in that encoding.
+fn check(
+    text: &str,
+    first_line: u64,
+    malformed: Option<&'static Encoding>,
+) -> Result<(), TextDecodeError> {
+    let line_at = |offset| first_line + count_lines(&text[..offset]);
+    if let Some(offset) = text.find('\0') {
+        if text.starts_with("PK\x03\x04") {
+            return Err(TextDecodeError::Archive);
+        }
+        let line = line_at(offset);
+        return Err(TextDecodeError::Binary { line });
+    }
+    let Some(encoding) = malformed else {
+        return Ok(());
+    };
+
+    let offset = text.find(char::REPLACEMENT_CHARACTER).unwrap_or(0);
+    let line = line_at(offset);
+    if encoding != UTF_8 {
+        return Err(TextDecodeError::Utf16 { line });
+    }
+    let is_boundary = |c: char| c.is_ascii() && !c.is_ascii_alphanumeric();
+    let start = text[..offset].rfind(is_boundary).map_or(0, |at| at + 1);
+    let word = excerpt(text[start..].split(is_boundary).next().unwrap_or_default());
+    Err(TextDecodeError::NotUtf8 { line, word })
+}
+
+fn count_lines(text: &str) -> u64 {
+    text.matches('\n').count() as u64
+}
+
+/// Decodes a stream as [`decode`] does, in constant memory. Its errors convert to
+/// [`TextDecodeError`].
+pub struct TextReader<'a> {
+    source: Box<dyn Read + 'a>,
+    /// `None` after the end of the source.
+    decoder: Option<Decoder>,
+    chunk: io::Cursor<String>,
+    /// The line in which the next chunk starts.
+    line: u64,
+}
+
+impl<'a> TextReader<'a> {
+    pub fn new(source: impl Read + 'a) -> Self {
+        Self {
+            source: Box::new(source),
+            decoder: Some(UTF_8.new_decoder()),
+            chunk: io::Cursor::default(),
+            line: 1,
         }
     }
-    reader
-        .take(max_bytes)
-        .read_to_end(&mut bytes)
-        .map_err(TextDecodeError::Io)?;
+
+    fn decode_chunk(&mut self, mut decoder: Decoder) -> io::Result<()> {
+        let mut bytes = Vec::new();
+        let mut source = self.source.by_ref().take(CHUNK_BYTES);
+        source.read_to_end(&mut bytes)?;
+        let is_last = source.limit() > 0;
+
+        let capacity = decoder.max_utf8_buffer_length(bytes.len());
+        let mut text = String::with_capacity(capacity.expect("a chunk is small"));
+        let (_, _, is_malformed) = decoder.decode_to_string(&bytes, &mut text, is_last);
+        check(&text, self.line, is_malformed.then(|| decoder.encoding()))
+            .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+
+        self.line += count_lines(&text);
+        self.chunk = io::Cursor::new(text);
+        self.decoder = (!is_last).then_some(decoder);
+        Ok(())
+    }
+}
+
+impl Read for TextReader<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.chunk.fill_buf()?.is_empty()
+            && let Some(decoder) = self.decoder.take()
+        {
+            self.decode_chunk(decoder)?;
+        }
+        self.chunk.read(buffer)
+    }
+}
+
+/// Reads a stream that has at most `max_bytes` bytes of text.
+///
+/// Stops after [`HEAD_BYTES`] if `check_head` fails, so an endless stream is rejected early.
+pub fn collect<E: From<TextDecodeError>>(
+    reader: impl Read,
+    max_bytes: u64,
+    check_head: impl FnOnce(&[u8]) -> Result<(), E>,
+) -> Result<String, E> {
+    let mut reader = TextReader::new(reader);
+    let mut bytes = Vec::new();
+    let mut append = |bytes: &mut Vec<u8>, limit| {
+        let result = reader.by_ref().take(limit).read_to_end(bytes);
+        result.map_err(TextDecodeError::from)
+    };
+    if append(&mut bytes, HEAD_BYTES)? as u64 == HEAD_BYTES {
+        check_head(&bytes)?;
+    }
+    append(&mut bytes, max_bytes)?;
     if bytes.len() as u64 > max_bytes {
         return Err(TextDecodeError::TooLarge(max_bytes).into());
     }
-    if std::str::from_utf8(&bytes).is_ok() && !bytes.contains(&0) {
-        return Ok(bytes);
-    }
-    Ok(decode(&bytes)?.into_owned().into_bytes())
-}
-
-/// Decodes `bytes` and strips any byte-order mark.
-///
-/// UTF-8 and UTF-16 are detected with or without a mark. Other input is read as Windows-1252 (a
-/// superset of Latin-1) if Windows-1250 gives the same characters and they form plausible Latin
-/// words. Anything else is rejected.
-pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, TextDecodeError> {
-    match Encoding::detect(bytes) {
-        Encoding::Utf16Little => return from_utf16(bytes, u16::from_le_bytes).map(Cow::Owned),
-        Encoding::Utf16Big => return from_utf16(bytes, u16::from_be_bytes).map(Cow::Owned),
-        Encoding::Bytes => {}
-    }
-    check_binary(bytes)?;
-    match std::str::from_utf8(bytes) {
-        Ok(text) => Ok(Cow::Borrowed(text.strip_prefix('\u{feff}').unwrap_or(text))),
-        Err(error) => from_code_page(bytes)
-            .map(Cow::Owned)
-            .ok_or_else(|| not_utf8(bytes, error.valid_up_to())),
-    }
-}
-
-fn check_binary(bytes: &[u8]) -> Result<(), TextDecodeError> {
-    if bytes.starts_with(b"PK\x03\x04") {
-        return Err(TextDecodeError::Io(std::io::Error::other(
-            "the file is a workbook or another ZIP archive, but a text file is expected; save the \
-             table as CSV",
-        )));
-    }
-    bytes
-        .iter()
-        .position(|byte| *byte == 0)
-        .map_or(Ok(()), |offset| Err(TextDecodeError::Binary(offset)))
-}
-
-/// A Unicode encoding, identified by the width and byte order of its code units.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Encoding {
-    Bytes,
-    Utf16Little,
-    Utf16Big,
-}
-
-impl Encoding {
-    /// Detects the encoding from the byte-order mark, or from the alternating NUL bytes of ASCII
-    /// text in UTF-16.
-    fn detect(bytes: &[u8]) -> Self {
-        if bytes.starts_with(b"\xff\xfe") {
-            return Self::Utf16Little;
-        }
-        if bytes.starts_with(b"\xfe\xff") {
-            return Self::Utf16Big;
-        }
-        let head = &bytes[..bytes.len().min(1 << 10)];
-        let [even, odd] = [0, 1].map(|parity| {
-            head.iter()
-                .skip(parity)
-                .step_by(2)
-                .filter(|byte| **byte == 0)
-                .count()
-        });
-        match (even, odd) {
-            (0, odd) if head.len() >= 4 && 4 * odd >= head.len() => Self::Utf16Little,
-            (even, 0) if head.len() >= 4 && 4 * even >= head.len() => Self::Utf16Big,
-            _ => Self::Bytes,
-        }
-    }
-}
-
-fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextDecodeError> {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    let text: Result<String, _> =
-        char::decode_utf16(pairs.iter().map(|pair| unit(*pair))).collect();
-    let text = text
-        .ok()
-        .filter(|_| rest.is_empty())
-        .ok_or(TextDecodeError::Utf16)?;
-    check_binary(text.as_bytes())?;
-    Ok(text
-        .strip_prefix('\u{feff}')
-        .map(str::to_owned)
-        .unwrap_or(text))
-}
-
-/// Decodes the bytes as Windows-1252, unless another common code page would yield different but
-/// equally plausible text.
-fn from_code_page(bytes: &[u8]) -> Option<String> {
-    let (western, _) = WINDOWS_1252.decode_without_bom_handling(bytes);
-    let (central, _) = WINDOWS_1250.decode_without_bom_handling(bytes);
-    let mut before = [' '; 2];
-    let mut rest = western.chars().zip(central.chars()).peekable();
-    while let Some((c, other)) = rest.next() {
-        let next = rest.peek().map_or(' ', |(next, _)| *next);
-        if c != other || !c.is_ascii() && !is_plausible(before, c, next) {
-            return None;
-        }
-        before = [before[1], c];
-    }
-    Some(western.into_owned())
-}
-
-/// Returns `true` if `c` is plausible in a Latin word, rather than an artefact of another code page
-/// or script.
-fn is_plausible(before: [char; 2], c: char, next: char) -> bool {
-    let last = before[1];
-    match c {
-        '°' | '±' | 'µ' => true,
-        '\u{a0}' | '–' | '—' => !last.is_alphabetic() && !next.is_alphabetic(),
-        _ if !('\u{c0}'..='\u{ff}').contains(&c) => false,
-        _ => {
-            let foreign_run = [before[0], last, next]
-                .iter()
-                .filter(|near| !near.is_ascii())
-                .count()
-                > 1;
-            !(foreign_run || last.is_lowercase() && c.is_uppercase())
-        }
-    }
-}
-
-fn is_word_boundary(byte: u8) -> bool {
-    byte.is_ascii() && !byte.is_ascii_alphanumeric()
-}
-
-fn not_utf8(bytes: &[u8], offset: usize) -> TextDecodeError {
-    let start = bytes[..offset]
-        .iter()
-        .rposition(|byte| is_word_boundary(*byte))
-        .map_or(0, |index| index + 1);
-    let end = bytes[offset..]
-        .iter()
-        .position(|byte| is_word_boundary(*byte))
-        .map_or(bytes.len(), |index| offset + index);
-    let (word, _) = WINDOWS_1252.decode_without_bom_handling(&bytes[start..end]);
-    let near = word
-        .chars()
-        .all(char::is_alphanumeric)
-        .then(|| excerpt(&word));
-    TextDecodeError::NotUtf8 {
-        offset,
-        byte: bytes[offset],
-        near,
-    }
+    Ok(String::from_utf8(bytes).expect("all that the reader has decoded is UTF-8"))
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+    use std::assert_matches;
+
     use super::*;
 
     fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
         text.encode_utf16().flat_map(unit).collect()
     }
 
+    /// Decodes `bytes` whole and as a stream, which must agree.
+    fn read(bytes: &[u8]) -> Result<String, String> {
+        let whole = decode(bytes).map(Cow::into_owned);
+        let streamed = collect::<TextDecodeError>(bytes, 1 << 30, |_| Ok(()));
+        let [whole, streamed] =
+            [whole, streamed].map(|result| result.map_err(|error| error.to_string()));
+        assert_eq!(whole, streamed);
+        whole
+    }
+
     #[test]
-    fn decodes_all_supported_encodings() {
-        let text = "ort,Zürich\r\nZürich,0\r\n";
-        let latin: Vec<u8> = text
-            .chars()
-            .map(|c| u8::try_from(u32::from(c)).unwrap())
-            .collect();
-        let marked = format!("\u{feff}{text}");
-        for bytes in [
-            text.as_bytes().to_vec(),
-            marked.clone().into_bytes(),
-            utf16(text, u16::to_le_bytes),
-            utf16(text, u16::to_be_bytes),
-            utf16(&marked, u16::to_le_bytes),
-            utf16(&marked, u16::to_be_bytes),
-            latin,
-        ] {
-            assert_eq!(decode(&bytes).unwrap(), text);
-            assert_eq!(
-                decode(&collect::<TextDecodeError>(&bytes[..], 1 << 20, |_| Ok(())).unwrap())
-                    .unwrap(),
-                text
-            );
+    fn decodes_utf8_and_marked_utf16() {
+        // Chunks of the long text end at every offset within its characters.
+        let long = "Genève 🌍\n".repeat(70_000);
+        for text in ["", "ort,Zürich\r\n", "a real \u{fffd}", &long] {
+            let marked = format!("\u{feff}{text}");
+            for bytes in [
+                text.as_bytes(),
+                marked.as_bytes(),
+                &utf16(&marked, u16::to_le_bytes),
+                &utf16(&marked, u16::to_be_bytes),
+            ] {
+                assert_eq!(read(bytes).unwrap(), text);
+            }
         }
     }
 
     #[test]
-    fn rejects_ambiguous_code_pages() {
-        // "São" in Windows-1252 (which is "Săo" in Windows-1250), "Łódź", Cyrillic text, and "Köln"
-        // in code page 850 and Mac Roman.
-        for bytes in [
-            &b"a,S\xe3o"[..],
-            b"\xa3\xf3d\x9f",
-            b"\xcc\xee\xf1\xea\xe2\xe0",
-            b"K\x94ln",
-            b"K\x9aln",
-            b"Orl\x8eans",
+    fn other_bytes_get_their_cause_place_and_remedy() {
+        let late = [&b"a,b\n".repeat(50_000)[..], b"a,Gen\xe8ve,1"].concat();
+        let unmarked = utf16("Zürich\n", u16::to_le_bytes);
+        for (bytes, start, command) in [
+            (
+                &b"a\nZ\xfcrich,1"[..],
+                "line 2 is not UTF-8 (in `Z\u{fffd}rich`)",
+                "-f WINDOWS-1252",
+            ),
+            (
+                &late,
+                "line 50001 is not UTF-8 (in `Gen\u{fffd}ve`)",
+                "-f WINDOWS-1252",
+            ),
+            (b"cut \xc3", "line 1 is not UTF-8", "-f WINDOWS-1252"),
+            (&unmarked, "line 1 has a NUL byte", "-f UTF-16LE"),
+            (
+                b"\xff\xfea\0\n\0b",
+                "line 2 is not valid UTF-16",
+                "-c -f UTF-16",
+            ),
         ] {
-            let message = decode(bytes).unwrap_err().to_string();
-            assert!(
-                message.ends_with("save the file as UTF-8 text (\"CSV UTF-8\" in spreadsheets)"),
-                "{message}"
-            );
+            let message = read(bytes).unwrap_err();
+            assert!(message.starts_with(start), "{message}");
+            let remedy = format!("`iconv {command} -t UTF-8 FILE`");
+            assert!(message.ends_with(&remedy), "{message}");
         }
-        assert!(
-            decode(b"a,S\xe3o")
-                .unwrap_err()
-                .to_string()
-                .contains("in `São`")
-        );
+        assert_matches!(decode(b"PK\x03\x04\0"), Err(TextDecodeError::Archive));
     }
 
     #[test]
-    fn rejects_binary_and_oversized_input() {
-        let error =
-            collect::<TextDecodeError>(std::io::repeat(0), 1 << 30, |_| Ok(())).unwrap_err();
-        assert!(
-            error
-                .to_string()
-                .starts_with("the file is binary (NUL byte at offset 0)"),
-            "{error}"
-        );
-        let error = decode(b"PK\x03\x04\0").unwrap_err().to_string();
-        assert!(error.contains("the file is a workbook"), "{error}");
-        let error = collect(std::io::repeat(b'1'), 1 << 30, |_| {
-            Err(TextDecodeError::Utf16)
-        })
-        .unwrap_err();
-        assert!(matches!(error, TextDecodeError::Utf16));
-        let error = collect::<TextDecodeError>(&b"0,1,2"[..], 4, |_| Ok(())).unwrap_err();
-        let found = error.to_string();
-        assert_eq!(found, "the file exceeds the size limit of 4 bytes");
+    fn endless_and_oversized_streams_are_rejected() {
+        let zeros = collect(io::repeat(0), u64::MAX, |_| Ok(()));
+        assert_matches!(zeros, Err(TextDecodeError::Binary { line: 1 }));
+        let refused = collect(io::repeat(b'1'), u64::MAX, |_| {
+            Err(TextDecodeError::Archive)
+        });
+        assert_matches!(refused, Err(TextDecodeError::Archive));
+        let long = collect(&b"0,1,2"[..], 4, |_| Ok(()));
+        assert_matches!(long, Err(TextDecodeError::TooLarge(4)));
     }
 }

@@ -168,14 +168,9 @@ pub fn cloud_local_delays(path: &Path, regions: &[NodeName]) -> Vec<Option<Delay
 }
 
 /// Returns the matrix that `path` selects as CSV, or `None` if it is the path of a file.
-pub(super) fn read(path: &Path) -> Option<Result<Vec<u8>, Problem>> {
+pub(super) fn read(path: &Path) -> Option<Result<String, Problem>> {
     let (provider, list) = cloud_selection(path)?;
-    Some(
-        provider
-            .matrix(list)
-            .map(String::into_bytes)
-            .map_err(Problem::from),
-    )
+    Some(provider.matrix(list).map_err(Problem::from))
 }
 
 #[cfg(test)]

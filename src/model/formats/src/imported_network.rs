@@ -17,7 +17,6 @@ pub(crate) enum ImportScope {
 
 /// The network that a file describes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ImportedNetwork {
     pub matrix: DelayMatrix,
     pub impairments: NonDelayImpairments,
@@ -25,7 +24,6 @@ pub struct ImportedNetwork {
 
 /// The quantities of a file other than delays, in the node order of its matrix.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-#[non_exhaustive]
 pub struct NonDelayImpairments {
     pub jitter: Option<Grid<Span>>,
     /// True if the jitter values are standard deviations, as under the header `std`.

@@ -15,7 +15,7 @@ use super::format_registry;
 use super::imported_network::{ImportScope, ImportedNetwork};
 use super::read_options::ReadOptions;
 use super::topology::is_containerlab;
-use super::workbook::{self, SheetChoice, WorkbookProblem};
+use super::workbook::{self, SheetChoice};
 use longhaul_core::file_kind::FileKind;
 use longhaul_core::limited_reader::{LimitedReader, MAX_FILE_BYTES};
 use longhaul_core::{remedy, text_decoding};
@@ -41,32 +41,19 @@ pub fn read_from(
 /// Reads an open file or stream and returns its contents as UTF-8 bytes. `name` is used in errors.
 pub fn read_bytes_from(name: &str, reader: impl Read) -> Result<Vec<u8>, ReadError> {
     read_limited(reader, SheetChoice::Only)
-        .map(|file| file.bytes)
+        .map(|file| file.text.into_bytes())
         .map_err(|problem| ReadError::new(name, Place::File, problem))
 }
 
 /// Reads a file and returns its contents as UTF-8 bytes, for the parsers of lists and plans.
 pub fn read_bytes(path: &Path) -> Result<Vec<u8>, ReadError> {
-    Ok(read_path(path, |file| read_limited(file, SheetChoice::Only))?.bytes)
-}
-
-/// Reads a file as UTF-8. For an Excel workbook, returns the named sheet, or the only one, as CSV.
-pub fn read_sheet(path: &Path, sheet: Option<&str>) -> Result<Vec<u8>, ReadError> {
-    let file = read_path(path, |file| {
-        let file = read_limited(file, SheetChoice::Option(sheet))?;
-        if sheet.is_some() && !file.is_workbook {
-            return Err(WorkbookProblem::NoWorkbook.into());
-        }
-        Ok(file)
-    })?;
-    Ok(file.bytes)
+    Ok(read_path(path, |file| read_limited(file, SheetChoice::Only))?.text.into_bytes())
 }
 
 /// The text of a file, or of one sheet of a workbook.
 #[derive(Debug)]
 pub struct TableFile {
-    /// The text as UTF-8.
-    pub bytes: Vec<u8>,
+    pub text: String,
     pub is_workbook: bool,
 }
 
@@ -180,9 +167,9 @@ fn read_path(
     path: &Path,
     read: impl FnOnce(LimitedReader<File>) -> Result<TableFile, Problem>,
 ) -> Result<TableFile, ReadError> {
-    let built_in = super::cloud::read(path).map(|bytes| {
-        bytes.map(|bytes| TableFile {
-            bytes,
+    let built_in = super::cloud::read(path).map(|text| {
+        text.map(|text| TableFile {
+            text,
             is_workbook: false,
         })
     });
@@ -261,11 +248,15 @@ fn collect(
         .read_to_end(&mut head)?;
     let table = workbook::read(&head, &mut reader, choice)?;
     let is_workbook = table.is_some();
-    let bytes = match table {
-        Some(table) => table.into_bytes(),
-        None => text_decoding::collect(head.as_slice().chain(reader), limit, check_head)?,
+    let content = head.as_slice().chain(reader);
+    let text = match table {
+        Some(table) => table,
+        None if head.starts_with(&GZIP_MAGIC) => {
+            text_decoding::collect(MultiGzDecoder::new(content), limit, check_head)?
+        }
+        None => text_decoding::collect(content, limit, check_head)?,
     };
-    Ok(TableFile { bytes, is_workbook })
+    Ok(TableFile { text, is_workbook })
 }
 
 #[cfg(test)]
@@ -288,10 +279,7 @@ mod tests {
             assert_eq!(matrix.names()[1].as_str(), "ü");
             assert_eq!(matrix.delay(1, 0), Delay::from_millis(2));
             let cut = read_stream(&bytes[..bytes.len() - 1]).unwrap_err();
-            assert_eq!(
-                cut.to_string(),
-                "x: the file is truncated UTF-16; save it as UTF-8"
-            );
+            assert!(cut.to_string().starts_with("x: line 3 is not valid UTF-16"), "{cut}");
         }
     }
 
@@ -433,10 +421,7 @@ mod tests {
     #[test]
     fn rejects_endless_binary_input() {
         let error = read(Path::new("/dev/zero"), ReadOptions::default()).unwrap_err();
-        assert_eq!(
-            error.to_string(),
-            "/dev/zero: the file is binary (NUL byte at offset 0); expected a text file, such as CSV, JSON or YAML"
-        );
+        assert!(error.to_string().starts_with("/dev/zero: line 1 has a NUL byte"), "{error}");
     }
 
     #[test]

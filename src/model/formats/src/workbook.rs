@@ -51,8 +51,6 @@ pub(crate) enum WorkbookProblem {
     Several(String),
     #[error("the workbook has no sheet `{name}`; available sheets: {sheets}")]
     Unknown { name: String, sheets: String },
-    #[error("the file is not an Excel workbook, so it has no sheets; remove `--sheet`")]
-    NoWorkbook,
     #[error(
         "cell {0} is a date or time of day; Excel converts text such as 1-2 to dates, so format the cell as a number or as text and write it again"
     )]

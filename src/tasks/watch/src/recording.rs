@@ -54,7 +54,9 @@ impl Columns {
         };
 
         let mut writer = csv::Writer::from_writer(Vec::new());
-        writer.write_record(&cells[..width]).expect("writing to memory cannot fail");
+        writer
+            .write_record(&cells[..width])
+            .expect("writing to memory cannot fail");
         let line = writer.into_inner().expect("writing to memory cannot fail");
         String::from_utf8(line).expect("the cells are text")
     }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use self::config::{ComposeConfig, services};
 use super::compose;
 use longhaul_core::child::bounded_command::{self, StdinSource};
+use longhaul_core::limited_reader;
 use longhaul_core::remedy;
 use longhaul_core::yaml;
 use longhaul_network::intended::LookupNode;
@@ -98,7 +99,8 @@ impl ComposeFiles {
             && variable(FILE_VARIABLE)
                 .or(variable(PROGRAM_VARIABLE))
                 .is_none()
-            && !std::fs::read_to_string(".env").is_ok_and(|text| text.contains(FILE_VARIABLE))
+            && !limited_reader::read(Path::new(".env"))
+                .is_ok_and(|text| text.contains(FILE_VARIABLE))
             && here
                 .ancestors()
                 .all(|folder| first_existing(folder, &DEFAULT_FILES).is_none())
@@ -171,11 +173,10 @@ impl ComposeFiles {
                 "no compose file found in this folder or its parents; specify one with --compose"
                     .to_owned()
             })?;
-        let text =
-            std::fs::read(&file).map_err(|error| in_file(&file, remedy::reading(&file, error)))?;
+        let text = limited_reader::read(&file).map_err(|error| in_file(&file, error))?;
         let absolute = std::path::absolute(&file).map_err(|error| in_file(&file, error))?;
         let folder = without_parents(absolute.parent().unwrap_or(Path::new("/")));
-        let settings = std::fs::read_to_string(folder.join(".env")).unwrap_or_default();
+        let settings = limited_reader::read(&folder.join(".env")).unwrap_or_default();
         match name_in_env_file(&settings) {
             Some(name) if name.contains('$') => Err(in_file(
                 &file,
@@ -185,7 +186,8 @@ impl ComposeFiles {
             Some(name) => Ok(compose::normalize(name)),
             None => {
                 let folder = folder.file_name().unwrap_or_default().to_string_lossy();
-                Ok(compose::project_name(&text, &folder).map_err(|why| in_file(&file, why))?)
+                Ok(compose::project_name(text.as_bytes(), &folder)
+                    .map_err(|why| in_file(&file, why))?)
             }
         }
     }

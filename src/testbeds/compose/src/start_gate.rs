@@ -316,8 +316,7 @@ fn new_pids(last: u32, now: u32) -> Vec<u32> {
 }
 
 fn has_only_forked(pid: u32) -> bool {
-    processes::stat(to_pid(pid))
-        .is_some_and(|stat| stat.flags & FORKED_ONLY != 0)
+    processes::stat(to_pid(pid)).is_some_and(|stat| stat.flags & FORKED_ONLY != 0)
 }
 
 /// Returns `true` if a process is in a deeper PID namespace than its parent. That holds for the

@@ -10,7 +10,7 @@ use longhaul_agent_client::inventory::name_list::content_lines;
 use longhaul_agent_client::inventory::{Inventory, InventoryError, NameListError, parse};
 use longhaul_core::limited_reader;
 use longhaul_core::sanitize::shown_path;
-use longhaul_core::text_decoding::{TextDecodeError, decode};
+use longhaul_core::text_decoding::TextDecodeError;
 use longhaul_network::intended::is_impairment_file;
 
 /// Endings that mark a missing file, as opposed to a host in a domain.
@@ -65,8 +65,7 @@ pub fn read_hosts_option(value: &Path, limit: Option<&str>) -> Result<Inventory,
         return ansible::load(value, limit).map_err(|error| HostSourceError::Ansible(name, error));
     }
     let unreadable = |error| HostSourceError::Read(name.clone(), error);
-    let bytes = limited_reader::read(value).map_err(unreadable)?;
-    let text = decode(&bytes).map_err(unreadable)?;
+    let text = limited_reader::read(value).map_err(unreadable)?;
     match detect_format(value, &text) {
         HostFileFormat::Longhaul | HostFileFormat::Names if limit.is_some() => {
             Err(HostSourceError::NotAnsible(name))

@@ -41,7 +41,9 @@ fn job_variable(name: &str) -> Option<String> {
         return None;
     }
     let ancestors: Vec<_> = processes::ancestors().collect();
-    let job = ancestors.iter().position(|process| process.comm == PROCESS_NAME)?;
+    let job = ancestors
+        .iter()
+        .position(|process| process.comm == PROCESS_NAME)?;
     tracing::debug!(
         "looking for {name} in the job of process {}",
         ancestors[job].pid

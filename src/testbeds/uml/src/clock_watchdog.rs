@@ -61,8 +61,7 @@ impl ClockWatchdog {
         let switches = status.as_ref().and_then(|status| {
             Some(status.voluntary_ctxt_switches? + status.nonvoluntary_ctxt_switches?)
         });
-        if switches != self.switches.0
-            || status.is_none_or(|status| status.state.starts_with('R'))
+        if switches != self.switches.0 || status.is_none_or(|status| status.state.starts_with('R'))
         {
             self.switches = (switches, Instant::now());
             self.suspect = None;

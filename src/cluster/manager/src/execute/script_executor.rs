@@ -12,8 +12,8 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::{AccessFlags, Pid, access};
 
 use longhaul_consensus::migration_ledger::MigrationStep;
-use longhaul_core::processes;
 use longhaul_core::child::Start;
+use longhaul_core::processes;
 use longhaul_core::remedy;
 use longhaul_core::storage;
 

@@ -90,8 +90,8 @@ impl ServerProcess {
     }
 
     pub(super) fn resident_mb(&self) -> anyhow::Result<f64> {
-        let bytes = resident_bytes(self.pid())
-            .context("cannot read the process's VmRSS from /proc")?;
+        let bytes =
+            resident_bytes(self.pid()).context("cannot read the process's VmRSS from /proc")?;
         Ok(bytes as f64 / 1e6)
     }
 

@@ -21,7 +21,9 @@ pub(crate) fn agents_of(holder: i32) -> Vec<i32> {
 /// Returns the PIDs of this process's descendants whose command name is `program`.
 pub(crate) fn descendants_running(program: &str) -> Vec<i32> {
     let mut found = descendants(std::process::id().cast_signed());
-    found.retain(|pid| processes::stat(Pid::from_raw(*pid)).is_some_and(|stat| stat.comm == program));
+    found.retain(|pid| {
+        processes::stat(Pid::from_raw(*pid)).is_some_and(|stat| stat.comm == program)
+    });
     found
 }
 

@@ -272,7 +272,7 @@ fn source(document: &TopologyDocument, read: PlanFileReader) -> Result<DelayMatr
             None => Ok(matrix),
         };
     } else if let Some(Located { value: file, spot }) = &document.cities {
-        let cities = parse_cities(&file.display().to_string(), &read(file)?)?;
+        let (cities, _) = parse_cities(&file.display().to_string(), &read(file)?)?;
         let cities = Cities {
             noise: document.noise.as_ref().map_or(Rtt::ZERO, |at| at.value.0),
             seed,

@@ -128,15 +128,9 @@ fn standard_normal(rng: &mut ChaCha8Rng) -> f64 {
 ///
 /// An optional header names the columns in any order; columns other than name, latitude and
 /// longitude are ignored. Without a header, each line is `name,latitude,longitude`.
-pub fn parse_cities(file: &str, bytes: &[u8]) -> Result<Vec<City>, ReadError> {
-    Ok(parse_cities_with_note(file, bytes)?.0)
-}
-
-/// Like [`parse_cities`], but also returns a note that lists the unused columns.
-pub fn parse_cities_with_note(
-    file: &str,
-    bytes: &[u8],
-) -> Result<(Vec<City>, Option<String>), ReadError> {
+///
+/// Also returns a note that lists the unused columns.
+pub fn parse_cities(file: &str, bytes: &[u8]) -> Result<(Vec<City>, Option<String>), ReadError> {
     let sheet = Sheet::parse(file, bytes)?;
     let mut rows = sheet.rows().peekable();
     let header = rows.next_if(|first| first.len() > 2 && HeaderRow::from_row(first).is_some());
@@ -348,7 +342,7 @@ mod tests {
 
     fn europe() -> Vec<City> {
         let list = include_bytes!("../../../../../matrices/cities/europe-30.csv");
-        parse_cities("europe-30.csv", list).unwrap()
+        parse_cities("europe-30.csv", list).unwrap().0
     }
 
     #[test]
@@ -449,7 +443,7 @@ mod tests {
             ",city,country,lng,lat\n0,Paris,France,2.3522,48.8566\n1,Oslo,Norway,10.7522,59.9139\n",
             "sep=;\nCity;Latitude;Longitude;\n;;;\nParis;48,8566;2,3522;\nOslo;59,9139;10,7522;\n",
         ] {
-            let cities = parse_cities("c.csv", text.as_bytes()).unwrap();
+            let (cities, _) = parse_cities("c.csv", text.as_bytes()).unwrap();
             let found: Vec<String> = cities
                 .iter()
                 .map(|city| format!("{} {} {}", city.name, city.latitude, city.longitude))
@@ -505,7 +499,7 @@ mod tests {
             "id,lat,lon,tier\nparis,48,2,edge\ntokyo,35,139,edge\n",
             "id,elevation,town,lat,lon\n1,35,paris,48,2\n2,40,tokyo,35,139\n",
         ] {
-            let cities = parse_cities("c.csv", text.as_bytes()).unwrap();
+            let (cities, _) = parse_cities("c.csv", text.as_bytes()).unwrap();
             let names: Vec<&str> = cities.iter().map(|city| city.name.as_str()).collect();
             assert_eq!(names, ["paris", "tokyo"], "{text}");
         }

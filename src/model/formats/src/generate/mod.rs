@@ -13,7 +13,7 @@ mod random;
 mod region_expansion;
 mod regions;
 
-pub use cities::{Cities, City, parse_cities, parse_cities_with_note};
+pub use cities::{Cities, City, parse_cities};
 pub use error::GenerateError;
 pub use pair_list::parse_pairs;
 pub(super) use pair_list::{PAIRS, is_list, read_list, read_records};

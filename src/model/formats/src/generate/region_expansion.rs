@@ -44,18 +44,8 @@ impl<'a> Spread<'a> {
     }
 
     /// Reads the nodes from `name,region` lines, with or without a header. `file` is the name used
-    /// in errors.
+    /// in errors. Also returns a note that lists the unused columns.
     pub fn listed(
-        table: &'a RegionTable,
-        file: &str,
-        bytes: &[u8],
-        within: Option<Delay>,
-    ) -> Result<Self, ReadError> {
-        Ok(Self::listed_with_note(table, file, bytes, within)?.0)
-    }
-
-    /// Like [`Self::listed`], but also returns a note that lists the unused columns.
-    pub fn listed_with_note(
         table: &'a RegionTable,
         file: &str,
         bytes: &[u8],
@@ -171,7 +161,8 @@ mod tests {
             ]
         );
         let list = b"region;host\noslo;web\nparis;db\noslo;cache\n";
-        let listed = Spread::listed(&table, "n.csv", list, Some(Delay::from_millis(2))).unwrap();
+        let (listed, _) =
+            Spread::listed(&table, "n.csv", list, Some(Delay::from_millis(2))).unwrap();
         let from_web = &listed.generate().unwrap().millis()[..3];
         assert_eq!(from_web, [0.0, 25.0, 2.0]);
     }

@@ -39,8 +39,8 @@ impl<'a> EdgeBatches<'a> {
             runs: Vec::new(),
         };
         let mut reader = Reader::from_str(text);
-        // The XML reader does not count a byte-order mark in the positions that it reports.
-        if !text.starts_with('\u{feff}')
+        // The XML reader may skip other text before the first tag, without counting its bytes.
+        if text.trim_ascii_start().starts_with('<')
             && batches.enter_graph(&mut reader).is_some()
             && batches.head.len() <= MAX_HEAD_BYTES
         {

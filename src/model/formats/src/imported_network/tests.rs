@@ -169,7 +169,7 @@ fn paths_between_separate_components_are_cut() {
         [loss.get(0, 1), loss.get(0, 2)],
         [None, Some(Probability::ONE)]
     );
-    let schedule = parse_schedule("f", &text).unwrap().unwrap();
+    let (schedule, _) = parse_schedule("f", &text).unwrap().unwrap();
     for matrix in [&matrix, &schedule.steps[0].paths.matrix] {
         assert_noted(matrix, "the 8 paths between them, such as a → c, lose all");
     }

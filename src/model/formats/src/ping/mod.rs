@@ -19,6 +19,7 @@ use super::address_list::AddressList;
 use super::error::{Problem, ReadError};
 use super::format_types::{FormatReader, NamedFormat, PingLog};
 use super::read_options::ReadOptions;
+use longhaul_core::text_decoding::decode;
 use longhaul_matrix::DelayMatrix;
 use pair_collector::PingResultCollector;
 
@@ -50,7 +51,8 @@ pub fn parse_pings(
         if options.split_rtt.is_none() {
             return Err(ReadError::at_line(&log.file, 0, PingProblem::SplitNeeded));
         }
-        let targets = log_reader::read(&reply::decode(&log.bytes), log.to.is_some())
+        let text = decode(&log.bytes).map_err(|error| ReadError::at_line(&log.file, 0, error))?;
+        let targets = log_reader::read(&text, log.to.is_some())
             .map_err(|(line, problem)| ReadError::at_line(&log.file, line, problem))?;
         if log.to.is_some()
             && let Some(first) = targets.iter().find(|target| target.is_identified())

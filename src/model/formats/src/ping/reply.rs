@@ -1,7 +1,6 @@
 //! Parses ping output in any language by its structure: numbers after `=`, millisecond units and
 //! addresses.
 
-use std::borrow::Cow;
 use std::net::IpAddr;
 
 use serde_json::Value;
@@ -10,7 +9,6 @@ use super::PingProblem;
 use crate::address_list::parse_address;
 use crate::csv::delay_cell;
 use crate::error::{Kind, Problem};
-use longhaul_core::text_decoding;
 use longhaul_core::units::{DelayUnit, Rtt};
 
 /// Spellings of the unit "milliseconds" in the translations of iputils and Windows.
@@ -181,12 +179,6 @@ pub(super) fn windows_header(line: &str) -> Option<(&str, IpAddr)> {
         None => words(line).find(|word| parse_address(word).is_some())?,
     };
     Some((name, address))
-}
-
-/// Decodes a log, lossily if needed. Numbers, addresses and host names are ASCII in every console
-/// code page.
-pub(super) fn decode(bytes: &[u8]) -> Cow<'_, str> {
-    text_decoding::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes))
 }
 
 /// Parses a round trip in milliseconds. A comma is always a decimal separator, since ping tools do

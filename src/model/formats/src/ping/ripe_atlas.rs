@@ -9,13 +9,14 @@ use serde_json::Value;
 use super::host_results::{HostPingResult, PingTarget, PingedHost};
 use super::reply::json_time;
 use super::terminal_cleanup::{self, LogCursor};
-use super::{ErrorAtLine, PingProblem, PingResultCollector, reply};
+use super::{ErrorAtLine, PingProblem, PingResultCollector};
 use crate::address_list::{AddressList, parse_address};
 use crate::csv::delay_cell::excerpt;
 use crate::error::{Problem, ReadError};
 use crate::format_types::{FormatReader, NamedFormat, PlainFile};
 use crate::interpretation_notes::counted;
 use crate::read_options::ReadOptions;
+use longhaul_core::text_decoding::decode;
 use longhaul_core::topology::NodeName;
 use longhaul_matrix::DelayMatrix;
 
@@ -105,7 +106,7 @@ fn read<'a>(file: &'a str, bytes: &[u8]) -> Result<Vec<PingResult<'a>>, ErrorAtL
     if bytes.len() > MAX_BYTES {
         return Err((0, PingProblem::AtlasTooLong(MAX_BYTES >> 20).into()));
     }
-    let text = terminal_cleanup::clean(&reply::decode(bytes));
+    let text = terminal_cleanup::clean(&decode(bytes).map_err(|error| (0, error.into()))?);
     let mut cursor = LogCursor::new(&text);
     let mut results = Vec::new();
     let mut has_json = false;

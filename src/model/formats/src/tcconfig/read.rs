@@ -1,6 +1,5 @@
 //! Combines the tcconfig files of several hosts into one matrix.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use std::net::IpAddr;
@@ -17,7 +16,7 @@ use crate::graph::short_unit;
 use crate::interpretation_notes::counted;
 use crate::json::{OrderedJson, next_string};
 use crate::{DelayUnit, ReadOptions};
-use longhaul_core::text_decoding;
+use longhaul_core::text_decoding::decode;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
 use longhaul_matrix::DelayMatrix;
@@ -119,7 +118,7 @@ struct HostDelayRules {
 
 impl HostDelayRules {
     fn read(file: &str, bytes: &[u8], options: ReadOptions) -> Result<Self, ReadError> {
-        let text = decode(bytes).map_err(|problem| ReadError::new(file, Place::File, problem))?;
+        let text = &*decode(bytes).map_err(|problem| ReadError::new(file, Place::File, problem))?;
         let document: OrderedJson = serde_json::from_str(text).map_err(|error| {
             let place = Place::Line(error.line() as u64);
             ReadError::new(file, place, TcconfigProblem::Json(error.to_string()))
@@ -389,13 +388,5 @@ impl KeyLocator<'_> {
     fn error(&self, file: &str, problem: impl Into<Problem>) -> ReadError {
         let before = self.text[..self.offset].matches('\n').count();
         ReadError::new(file, Place::Line(before as u64 + 1), problem)
-    }
-}
-
-/// Decodes UTF-8 without copying, stripping any byte-order mark. Other encodings are rejected.
-fn decode(bytes: &[u8]) -> Result<&str, Problem> {
-    match text_decoding::decode(bytes)? {
-        Cow::Borrowed(text) => Ok(text),
-        Cow::Owned(_) => Err(text_decoding::TextDecodeError::Utf16.into()),
     }
 }

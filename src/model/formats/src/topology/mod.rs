@@ -10,7 +10,6 @@ use std::collections::{BTreeSet, HashMap};
 pub use crate::routes::LinkEffects;
 pub use containerlab::recognises as is_containerlab;
 pub(crate) use error::TopologyProblem;
-pub use kollaps::parse_schedule_with_links;
 pub use kollaps::{TopologySchedule, TopologyStep, parse_schedule};
 
 use super::error::{Problem, ReadError};
@@ -83,17 +82,8 @@ pub(super) const KOLLAPS: DetectedFormat = DetectedFormat {
 };
 
 /// Parses a topology, including the jitter, loss and rate of its links. Returns `None` for other
-/// formats.
+/// formats. Also returns the links, unless there are too many.
 pub fn parse_topology(
-    file: &str,
-    bytes: &[u8],
-    options: ReadOptions,
-) -> Result<Option<TopologyPaths>, ReadError> {
-    Ok(parse_topology_with_links(file, bytes, options)?.map(|(paths, _)| paths))
-}
-
-/// Like [`parse_topology`], but also returns the links, unless there are too many.
-pub fn parse_topology_with_links(
     file: &str,
     bytes: &[u8],
     options: ReadOptions,

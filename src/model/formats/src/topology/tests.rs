@@ -9,7 +9,9 @@ use longhaul_core::units::Delay;
 
 fn read_paths(text: &str) -> Result<TopologyPaths, String> {
     let paths = parse_topology("t", text.as_bytes(), ReadOptions::default());
-    paths.map(Option::unwrap).map_err(|error| error.to_string())
+    paths
+        .map(|found| found.unwrap().0)
+        .map_err(|error| error.to_string())
 }
 
 fn names(matrix: &DelayMatrix) -> Vec<&str> {
@@ -252,7 +254,7 @@ fn kollaps_loss_is_a_fraction_and_rates_are_per_direction() {
 
 #[test]
 fn kollaps_dynamic_events_become_schedule_steps() {
-    let schedule = parse_schedule("t", EXPERIMENT).unwrap().unwrap();
+    let (schedule, _) = parse_schedule("t", EXPERIMENT).unwrap().unwrap();
     let steps: Vec<String> = schedule
         .steps
         .iter()

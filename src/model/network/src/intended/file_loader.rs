@@ -16,9 +16,10 @@ use super::{ImpairmentTableFiles, IntendedNetwork};
 use crate::timeline::{TraceInput, TraceOptions};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::yaml::{Located, YamlLocation};
-use longhaul_formats::internal::{NonDelayImpairments, cloud_selection, import};
-use longhaul_formats::topology::parse_topology_with_links;
-use longhaul_formats::{Grid, Quantity, ReadError, ReadOptions};
+use longhaul_formats::topology::parse_topology;
+use longhaul_formats::{
+    Grid, NonDelayImpairments, Quantity, ReadError, ReadOptions, cloud_selection, import,
+};
 use longhaul_matrix::DelayMatrix;
 
 /// Loader of a file and of all files that it refers to.
@@ -48,7 +49,7 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
     ) -> Result<IntendedNetwork, NetworkLoadError> {
         let name = display_name(path);
         let bytes = (self.read)(path)?;
-        if let Some((paths, links)) = parse_topology_with_links(&name, &bytes, self.options)? {
+        if let Some((paths, links)) = parse_topology(&name, &bytes, self.options)? {
             if *files != ImpairmentTableFiles::default() {
                 return Err(NetworkLoadError::new(
                     &name,

@@ -6,8 +6,7 @@ use super::rule_fields::Rule;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Probability, Rate, Span};
 use longhaul_core::yaml::YamlLocation;
-use longhaul_formats::internal::NonDelayImpairments;
-use longhaul_formats::{Grid, Quantity};
+use longhaul_formats::{Grid, NonDelayImpairments, Quantity};
 use longhaul_shaping::{Distribution, ImpairmentField, Jitter};
 
 /// A jitter, loss or rate table, with its file name and node order.

@@ -9,7 +9,7 @@ use super::shared_links::SharedLinkError;
 use longhaul_core::topology::{NodeIndex, NodeName, lookup};
 use longhaul_core::units::Delay;
 use longhaul_core::yaml::{Located, YamlLocation};
-use longhaul_formats::internal::{cloud_region, cloud_selection};
+use longhaul_formats::{cloud_region, cloud_selection};
 use longhaul_matrix::DelayMatrix;
 use longhaul_shaping::Topology;
 

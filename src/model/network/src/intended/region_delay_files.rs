@@ -18,8 +18,9 @@ use super::{
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Delay;
 use longhaul_core::yaml::{Located, YamlLocation};
-use longhaul_formats::internal::cloud_local_delays;
-use longhaul_formats::{Problem, ReadError, ReadOptions, RegionTable, parse_table};
+use longhaul_formats::{
+    Problem, ReadError, ReadOptions, RegionTable, cloud_local_delays, parse_table,
+};
 use longhaul_matrix::DelayMatrix;
 
 impl IntendedNetwork {

@@ -18,7 +18,6 @@ const MAX_NAME: usize = 15;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct TcpSettings {
     /// Congestion control algorithm, such as `cubic`, `bbr` or `reno`.
     pub congestion: Option<CongestionControl>,
@@ -45,7 +44,6 @@ pub struct BufferSize(u32);
 longhaul_core::written_as!(BufferSize: String);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum InvalidTcpSetting {
     #[error("`{}` is not a congestion control algorithm; write a name such as cubic, bbr or reno", excerpt(.0))]
     Congestion(String),

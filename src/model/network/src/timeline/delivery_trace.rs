@@ -7,7 +7,7 @@
 use std::str::FromStr;
 
 use super::time_offset::LATEST;
-use super::trace::{LinkTraceLine, PathValues, RateEntry, Trace, TraceEntry};
+use super::trace::{LinkTraceLine, PathValues, RateEntry, Trace};
 use super::trace_error::{TraceError, TraceErrorKind};
 use crate::intended::{PathRule, RateOrNone};
 use longhaul_core::topology::NodeName;
@@ -96,15 +96,6 @@ fn rates(instants: &[u64], length: u64) -> Vec<(Span, Rate)> {
         start = end;
     }
     rates
-}
-
-/// A path whose rate follows a delivery trace, with its other impairments.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DeliveryTracePath {
-    pub from: NodeName,
-    pub to: NodeName,
-    pub beside: Impairment,
-    pub deliveries: DeliveryTrace,
 }
 
 impl DeliveryTrace {
@@ -200,32 +191,6 @@ impl Trace {
         self.shared_links.extend(lines);
         self.shared_links.sort_by_key(|line| line.at);
     }
-
-    /// Builds a trace from paths whose rates follow delivery traces, and returns it with its
-    /// length. Shorter traces repeat until the longest ends.
-    pub fn from_rates(paths: &[DeliveryTracePath]) -> (Self, Span) {
-        let length = paths
-            .iter()
-            .map(|path| path.deliveries.length)
-            .max()
-            .unwrap_or_default();
-        let mut entries = Vec::new();
-        for path in paths {
-            entries.extend(
-                path.deliveries
-                    .repeated_until(length)
-                    .map(|(at, rate)| TraceEntry {
-                        line: 0,
-                        at,
-                        from: path.from.clone(),
-                        to: path.to.clone(),
-                        does: path.beside.clone().with_rate(Some(rate)),
-                    }),
-            );
-        }
-        entries.sort_by_key(|entry| entry.at);
-        (Self::from_entries("--rate-trace", entries), length)
-    }
 }
 
 #[cfg(test)]
@@ -287,38 +252,16 @@ mod tests {
         }
     }
 
-    fn rated_path(from: &str, to: &str, text: &str) -> DeliveryTracePath {
-        DeliveryTracePath {
-            from: from.parse().unwrap(),
-            to: to.parse().unwrap(),
-            beside: Impairment::default(),
-            deliveries: parse_deliveries("t", text).unwrap(),
-        }
-    }
-
     #[test]
     fn shorter_trace_repeats() {
-        let paths = [
-            rated_path("a", "b", "100\n200\n200\n"),
-            rated_path("b", "a", "500\n"),
-            rated_path("b", "c", "100\n"),
-        ];
-        let (trace, length) = Trace::from_rates(&paths);
-        assert_eq!(length, Span::from_millis(500));
-        let entries = trace
-            .entries()
-            .into_iter()
-            .filter(|entry| entry.from.as_str() == "a");
-        let ats: Vec<u64> = entries
-            .map(|entry| entry.at.as_nanos() / 1_000_000)
-            .collect();
-        assert_eq!(ats, [0, 100, 200, 300, 400]);
+        let changes = |text| -> Vec<u64> {
+            let deliveries = parse_deliveries("t", text).unwrap();
+            let rates = deliveries.repeated_until(Span::from_millis(500));
+            rates.map(|(at, _)| at.as_nanos() / 1_000_000).collect()
+        };
+        assert_eq!(changes("100\n200\n200\n"), [0, 100, 200, 300, 400]);
         // Repeating the same rate does not count as a change.
-        let to_c = trace
-            .entries()
-            .into_iter()
-            .filter(|entry| entry.to.as_str() == "c");
-        assert_eq!(to_c.count(), 1);
+        assert_eq!(changes("100\n"), [0]);
     }
 
     proptest! {

@@ -10,7 +10,6 @@ type NodePair = (NodeIndex, NodeIndex);
 
 /// The differences between a step and the previous one.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-#[non_exhaustive]
 pub struct StepUpdate {
     pub paths: Vec<PathUpdate>,
     /// The downlinks that change; `None` removes one.
@@ -20,7 +19,6 @@ pub struct StepUpdate {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PathUpdate {
     pub from: NodeIndex,
     pub to: NodeIndex,

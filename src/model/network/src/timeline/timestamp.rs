@@ -69,21 +69,31 @@ impl Timestamp {
 fn date(text: &str) -> Option<u128> {
     let (day, time) = split_date(text)?;
     // Programs print zones as in `10:00 UTC` and `10:00 +0100`, and ISO 8601 has neither form.
-    let time = time.replace(' ', "").replace("UTC", "Z").replace("GMT", "Z");
+    let time = time
+        .replace(' ', "")
+        .replace("UTC", "Z")
+        .replace("GMT", "Z");
     let text = [day, &time].concat();
     let pieces = Pieces::parse(&text).ok()?;
     // A zone's name, as in `[Europe/Paris]`, is not looked up.
-    let default = pieces.time_zone_annotation().is_none().then_some(Offset::UTC);
+    let default = pieces
+        .time_zone_annotation()
+        .is_none()
+        .then_some(Offset::UTC);
     let offset = pieces.to_numeric_offset().or(default)?;
     let time = pieces.date().to_datetime(pieces.time().unwrap_or_default());
-    offset.to_timestamp(time).ok()?.as_nanosecond().try_into().ok()
+    offset
+        .to_timestamp(time)
+        .ok()?
+        .as_nanosecond()
+        .try_into()
+        .ok()
 }
 
 /// Returns `true` if a valid timestamp has a time of day, but no zone.
 pub(super) fn lacks_zone(text: &str) -> bool {
-    split_date(text).is_some_and(|(_, time)| {
-        !time.is_empty() && !time.contains(['+', '-', 'Z', 'z', 'T'])
-    })
+    split_date(text)
+        .is_some_and(|(_, time)| !time.is_empty() && !time.contains(['+', '-', 'Z', 'z', 'T']))
 }
 
 /// Splits a date after the separator before its time of day. Returns `None` for a number, although

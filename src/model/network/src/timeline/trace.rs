@@ -147,32 +147,8 @@ pub fn parse_trace_with(
 impl Trace {
     /// Creates a trace without lines; `file` is the name used in error messages.
     pub fn empty(file: &str) -> Self {
-        Self::from_entries(file, Vec::new())
-    }
-
-    /// Creates a trace from entries in chronological order.
-    pub(super) fn from_entries(file: &str, entries: Vec<TraceEntry>) -> Self {
-        let mut names: Vec<NodeName> = Vec::new();
-        for name in entries.iter().flat_map(|entry| [&entry.from, &entry.to]) {
-            if !names.contains(name) {
-                names.push(name.clone());
-            }
-        }
-        let paths = entries.into_iter().map(|entry| PathLine {
-            line: entry.line,
-            at: entry.at,
-            from: entry.from,
-            to: entry.to,
-            is_implied: false,
-            values: PathValues {
-                whole: Some(Box::new(entry.does)),
-                ..PathValues::default()
-            },
-        });
         Self {
             file: file.to_owned(),
-            paths: paths.collect(),
-            names,
             ..Self::default()
         }
     }

@@ -83,9 +83,6 @@ impl TraceBaseline {
             default_queue: self.queue.or(delivery_queue),
         };
         let mut intent = base.clone();
-        if let Some(whole) = &values.whole {
-            intent.all = Impairment::clone(whole).with_queue(whole.queue.or(base.all.queue));
-        }
         let provenances = self
             .provenances
             .get(&(from, to))

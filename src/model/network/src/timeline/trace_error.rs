@@ -91,7 +91,6 @@ pub(crate) fn counting(is_clock: bool) -> &'static str {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum TraceErrorKind {
     #[error(
         "invalid line `{}` in a packet-delivery trace; expected a whole number of milliseconds \

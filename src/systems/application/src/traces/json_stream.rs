@@ -4,7 +4,7 @@
 //! names and times that they hold.
 
 use std::fmt;
-use std::io::BufRead;
+use std::io::{self, Read};
 
 use serde::Deserialize;
 use serde::de::value::MapAccessDeserializer;
@@ -20,28 +20,21 @@ use super::otlp::ResourceSpans;
 use super::span_table::SpanTable;
 use super::zipkin::ZipkinSpan;
 
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
-
 /// Maximum number of characters of the parser's message, which may quote a long value.
 const MAX_MESSAGE_CHARS: usize = 200;
 
 /// Reads all spans. Fails as soon as there are more than `limit`.
 ///
 /// This is not generic, so that it is not compiled into crates that are optimised for size.
-pub(super) fn read(input: &mut dyn BufRead, limit: usize) -> Result<SpanTable, TraceError> {
-    let head = input.fill_buf().map_err(TraceError::Read)?;
-    if head.starts_with(BYTE_ORDER_MARK) {
-        input.consume(BYTE_ORDER_MARK.len());
-    }
-
+pub(super) fn read(input: &mut dyn Read, limit: usize) -> Result<SpanTable, TraceError> {
     let mut table = SpanTable::new(limit);
     // The parser reads single bytes, which is fastest from this type.
-    let input = std::io::BufReader::with_capacity(1 << 16, input);
+    let input = io::BufReader::with_capacity(1 << 16, input);
     match read_documents(serde_json::Deserializer::from_reader(input), &mut table) {
         _ if table.is_over_limit() => Err(TraceError::TooManySpans),
         Ok(()) => Ok(table),
         Err(error) => Err(match error.classify() {
-            Category::Io => TraceError::Read(error.into()),
+            Category::Io => TraceError::Read(io::Error::from(error).into()),
             Category::Eof => TraceError::Truncated(error.line()),
             Category::Syntax | Category::Data => {
                 TraceError::Format(error.to_string().chars().take(MAX_MESSAGE_CHARS).collect())

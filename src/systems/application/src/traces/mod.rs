@@ -17,10 +17,10 @@ mod span_table;
 mod span_tree;
 mod zipkin;
 
-use std::io::BufRead;
+use std::io::Read;
 
 use longhaul_core::sanitize::OneLine;
-use longhaul_core::text_decoding::describe_io;
+use longhaul_core::text_decoding::{TextDecodeError, TextReader};
 use longhaul_core::units::Span;
 
 use self::call_tree::TracedCall;
@@ -38,8 +38,8 @@ pub const HEAD_BYTES: usize = 64 << 10;
 /// The reason why a file yields no application.
 #[derive(Debug, thiserror::Error)]
 pub enum TraceError {
-    #[error("{}", describe_io(.0))]
-    Read(std::io::Error),
+    #[error("{0}")]
+    Read(TextDecodeError),
     #[error(
         "the file ends in the middle of line {0}; remove that line, or export the traces again"
     )]
@@ -70,10 +70,10 @@ pub struct ImportedTraces {
     pub omissions: Omissions,
 }
 
-/// Returns `true` if a file that starts with `head` has traces, judging by its keys.
+/// Returns `true` if text that starts with `head` has traces, judging by its keys.
 pub fn recognises(head: &[u8]) -> bool {
     let decoded = String::from_utf8_lossy(&head[..head.len().min(HEAD_BYTES)]);
-    let text = decoded.trim_start_matches('\u{feff}').trim_start();
+    let text = decoded.trim_start();
     let keys: &[&str] = match text.chars().next() {
         Some('[') => &["traceId"],
         Some('{') => &["spanID", "resourceSpans", "resource_spans", "scopeSpans"],
@@ -83,8 +83,8 @@ pub fn recognises(head: &[u8]) -> bool {
 }
 
 /// Reads traces, and derives their application.
-pub fn import(mut input: impl BufRead) -> Result<ImportedTraces, TraceError> {
-    derive(json_stream::read(&mut input, MAX_SPANS)?)
+pub fn import(input: impl Read) -> Result<ImportedTraces, TraceError> {
+    derive(json_stream::read(&mut TextReader::new(input), MAX_SPANS)?)
 }
 
 fn derive(mut table: SpanTable) -> Result<ImportedTraces, TraceError> {
@@ -125,7 +125,7 @@ impl ImportedTraces {
     pub fn to_yaml(&self) -> String {
         format!(
             "# Derived from traces. Times include the network on which they were recorded.\n\
-             # Traces have no resource requests or sizes, so `cpu` and `memory` are assumed.\n{}",
+             # Traces have no resource requests or sizes, so `cpu` (millicores) and `memory` (MiB) are assumed.\n{}",
             self.application.to_yaml()
         )
     }

@@ -2,7 +2,6 @@
 
 mod reload;
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, Hasher};
 use std::io;
@@ -29,7 +28,7 @@ use super::watch::watch;
 use crate::serving::{self, Clock, ConnectionLimits, HttpListener, ShutdownSender};
 use longhaul_core::limited_reader;
 use longhaul_core::remedy;
-use longhaul_core::text_decoding::{TextDecodeError, decode};
+use longhaul_core::text_decoding::TextDecodeError;
 use longhaul_core::units::{Moment, Span};
 
 /// Interval for closing idle connections and flushing the access log.
@@ -98,8 +97,7 @@ fn read(path: &Path) -> Result<String, ProxyError> {
             )),
         ));
     }
-    let text = limited_reader::read(path).and_then(|bytes| decode(&bytes).map(Cow::into_owned));
-    text.map_err(|problem| match problem {
+    limited_reader::read(path).map_err(|problem| match problem {
         TextDecodeError::Io(error) => unreadable(path, error),
         problem => unreadable(path, io::Error::other(problem)),
     })

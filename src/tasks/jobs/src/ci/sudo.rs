@@ -27,7 +27,10 @@ pub fn lost_environment() -> Option<String> {
     describe(&before, |name| std::env::var_os(name))
 }
 
-fn describe(before: &HashMap<OsString, OsString>, now: impl Fn(&str) -> Option<OsString>) -> Option<String> {
+fn describe(
+    before: &HashMap<OsString, OsString>,
+    now: impl Fn(&str) -> Option<OsString>,
+) -> Option<String> {
     let mut lost = Vec::new();
     for (name, value) in before {
         let name = &*name.to_string_lossy();
@@ -59,7 +62,14 @@ mod tests {
     #[test]
     fn warning_has_names_and_no_values() {
         let now = |name: &str| (name == "PATH").then(|| "/bin".into());
-        let warn = |before: [(&str, &str); 2]| describe(&before.map(|(name, value)| (name.into(), value.into())).into(), now);
+        let warn = |before: [(&str, &str); 2]| {
+            describe(
+                &before
+                    .map(|(name, value)| (name.into(), value.into()))
+                    .into(),
+                now,
+            )
+        };
         let warning = warn([("TOKEN", "secret"), ("PATH", "/venv:/bin")]).unwrap_or_default();
         assert!(
             warning.contains(": /venv in PATH, TOKEN;") && !warning.contains("secret"),

@@ -10,8 +10,8 @@ use longhaul_core::file_kind::FileKind;
 use longhaul_core::text_decoding::decode;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
-use longhaul_formats::internal::{LinkGraph, open_regular_file};
-use longhaul_formats::topology::{TopologySchedule, is_containerlab, parse_schedule_with_links};
+use longhaul_formats::topology::{self, TopologySchedule, is_containerlab};
+use longhaul_formats::{LinkGraph, open_regular_file};
 use longhaul_network::intended::{IntendedNetwork, LookupNode, is_impairment_file};
 use longhaul_network::timeline::{
     RepeatCount, ReplaySchedule, Schedule, Trace, TraceInput, TraceOptions, TraceSelection,
@@ -116,7 +116,7 @@ impl TimelineOptions {
                 schedule.pace,
             ));
         }
-        if let Some((schedule, links)) = parse_schedule_with_links(&name, &text)? {
+        if let Some((schedule, links)) = topology::parse_schedule(&name, &text)? {
             if let Some(why) = reader.without_tables() {
                 return Err(TimelineLoadError::TableOptionForTopology { name, why });
             }

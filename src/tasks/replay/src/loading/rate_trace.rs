@@ -1,13 +1,11 @@
 //! The `--rate-trace` option, which makes the rate of a path or link follow a Mahimahi trace.
 
-use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use super::TimelineLoadError;
 use longhaul_agent::replay::now_ns;
 use longhaul_core::limited_reader;
-use longhaul_core::text_decoding::decode;
 use longhaul_core::topology::{NameError, NodeName, lookup};
 use longhaul_core::units::Span;
 use longhaul_network::timeline::{
@@ -162,8 +160,7 @@ pub(super) fn add(
 }
 
 fn read_text(file: &Path) -> Result<String, TimelineLoadError> {
-    let text = limited_reader::read(file).and_then(|bytes| decode(&bytes).map(Cow::into_owned));
-    text.map_err(|problem| TimelineLoadError::RateFile {
+    limited_reader::read(file).map_err(|problem| TimelineLoadError::RateFile {
         file: file.to_owned(),
         problem,
     })

@@ -73,8 +73,7 @@ impl ListEntry {
 
 /// Returns the non-blank lines with their numbers. Comments are removed, and indentation is kept.
 pub fn content_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    let lines = text.trim_start_matches('\u{feff}').lines();
-    lines.enumerate().filter_map(|(index, line)| {
+    text.lines().enumerate().filter_map(|(index, line)| {
         let content = line.split('#').next()?.trim_end();
         (!content.is_empty()).then_some((index + 1, content))
     })
@@ -229,7 +228,7 @@ mod tests {
             entries in prop::collection::vec("([a-c]=)?(me@)?[a-z]{1,4}(:[1-9])?", 1..6),
             separator in "( # a,b=c)?(\r?\n){1,2} ?",
         ) {
-            let text = format!("\u{feff}{}", entries.join(&separator));
+            let text = entries.join(&separator);
             let expected = Inventory::from_ssh_names(&entries.join(","));
             prop_assert_eq!(Inventory::from_name_lines(&text), expected);
         }

@@ -81,7 +81,6 @@ enum HistoryLineError {
 /// Parses a history, which may be Jepsen's. Blank lines and unknown fields are ignored.
 pub fn parse(text: &str) -> Result<Vec<ClientOperation>, HistoryError> {
     let mut operations = Vec::new();
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     if let Some(events) = jepsen_syntax::EventReader::detect(text) {
         return jepsen::operations(events);
     }

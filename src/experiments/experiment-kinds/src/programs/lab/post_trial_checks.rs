@@ -11,6 +11,7 @@ use super::environment::TrialEnvironment;
 use super::running_program::{RunningProgram, TICK};
 use crate::programs::history::{History, MAX_BYTES};
 use crate::programs::metric_definition::LOAD_GRACE;
+use longhaul_core::text_decoding::decode;
 use longhaul_experiment::lab::lab_trial::LabTrial;
 use longhaul_experiment::program_failure::{Failure, FailureKind, ProgramFailure};
 
@@ -66,12 +67,10 @@ pub(super) fn read_history(environment: &TrialEnvironment) -> anyhow::Result<His
             )));
         }
         let lane = |node: &str| Some(environment.names[environment.node_called(node)?].clone());
+        let content = std::fs::read(&file)?;
+        let text = decode(&content).map_err(|error| invalid(error.to_string()))?;
         history
-            .add(
-                &String::from_utf8_lossy(&std::fs::read(&file)?),
-                &client,
-                lane,
-            )
+            .add(&text, &client, lane)
             .map_err(|error| invalid(error.to_string()))?;
     }
     Ok(history)

@@ -125,23 +125,15 @@ fn reads_localized_windows() {
         let text = format!(
             "\r\n{header}\r\n{reply}\r\n{lost}\r\n\r\n10.77.0.2:\r\n    {counts}\r\n    (50%),\r\n    Min = 10ms, Max = 10ms, Avg = 10ms\r\n"
         );
-        // One byte per non-ASCII character, as in European code pages.
-        let garbled: Vec<u8> = text
-            .chars()
-            .map(|c| if c.is_ascii() { c as u8 } else { 0x81 })
-            .collect();
-        let in_code_page = PingLog {
-            bytes: garbled,
-            ..log("a", None, "")
-        };
-        for log in [log("a", None, &text), in_code_page] {
-            let (ms, comments) =
-                read(std::slice::from_ref(&log)).unwrap_or_else(|error| panic!("{error}\n{text}"));
-            assert_eq!(
-                (ms, &comments[1][..]),
-                (vec![0.0, 5.0, 5.0, 0.0], "probes lost from a to b: 1 of 2"),
-                "{text}"
-            );
-        }
+        let (ms, comments) = read(&[log("a", None, &text)]).unwrap_or_else(|error| {
+            panic!(
+                "{error}\n{text}"
+            )
+        });
+        assert_eq!(
+            (ms, &comments[1][..]),
+            (vec![0.0, 5.0, 5.0, 0.0], "probes lost from a to b: 1 of 2"),
+            "{text}"
+        );
     }
 }

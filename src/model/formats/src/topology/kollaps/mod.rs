@@ -10,7 +10,7 @@ use std::collections::HashSet;
 
 use roxmltree::Node;
 
-pub use schedule::{TopologySchedule, TopologyStep, parse_schedule, parse_schedule_with_links};
+pub use schedule::{TopologySchedule, TopologyStep, parse_schedule};
 
 use super::{
     ErrorAtLine, JitterShape, Link, LinkEffects, NodeTable, Topology, TopologyProblem, is_quantity,

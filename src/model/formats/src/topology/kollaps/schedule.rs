@@ -38,19 +38,11 @@ pub struct TopologyStep {
     pub paths: TopologyPaths,
 }
 
-/// Parses the schedule of a Kollaps topology. Returns `None` for other formats.
-pub fn parse_schedule(file: &str, text: &str) -> Result<Option<TopologySchedule>, ReadError> {
-    Ok(parse_schedule_with_links(file, text)?.map(|(schedule, _)| schedule))
-}
-
 /// A schedule, and the links of each step unless there are too many.
 type ScheduleWithLinks = (TopologySchedule, Vec<Option<LinkGraph>>);
 
-/// Like [`parse_schedule`], but also returns the links.
-pub fn parse_schedule_with_links(
-    file: &str,
-    text: &str,
-) -> Result<Option<ScheduleWithLinks>, ReadError> {
+/// Parses the schedule of a Kollaps topology. Returns `None` for other formats.
+pub fn parse_schedule(file: &str, text: &str) -> Result<Option<ScheduleWithLinks>, ReadError> {
     if !recognises(text) {
         return Ok(None);
     }

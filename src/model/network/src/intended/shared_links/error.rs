@@ -4,7 +4,7 @@ use crate::intended::ImpairmentFileErrorKind;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::topology::{NodeName, lookup};
 use longhaul_core::units::Delay;
-use longhaul_formats::internal::MAX_DIRECTED_LINKS;
+use longhaul_formats::MAX_DIRECTED_LINKS;
 use longhaul_shaping::Topology;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

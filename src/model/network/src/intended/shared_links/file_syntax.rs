@@ -20,7 +20,7 @@ use longhaul_core::routing::RoutingMetric;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Delay, Probability, Span};
 use longhaul_core::yaml::{FromStrValue, Located, YamlLocation};
-use longhaul_formats::internal::MAX_DIRECTED_LINKS;
+use longhaul_formats::MAX_DIRECTED_LINKS;
 use longhaul_shaping::{Hop, Impairment, NodeAttachment, QueueDocument, Topology};
 
 /// A link, or the settings of its reverse direction.

@@ -14,7 +14,7 @@ use crate::intended::from_topology::impairment;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Span;
 use longhaul_core::yaml::Located;
-use longhaul_formats::internal::LinkGraph;
+use longhaul_formats::LinkGraph;
 use longhaul_formats::topology::JitterShape;
 use longhaul_shaping::{
     CorrelatedProbability, Hop, Impairment, Jitter, LossModel, NodeAttachment, QueueConfig,

@@ -92,7 +92,7 @@ impl<'a> TraceInput<'a> {
     ) -> Result<TraceSummary, TraceError> {
         let text = match self {
             Self::Recording(recording) => return recording.read(options, each),
-            Self::Table(text) => text.strip_prefix('\u{feff}').unwrap_or(text),
+            Self::Table(text) => text,
         };
         let sheet = Sheet::from_text(options.file, text)?;
         let mut rows = sheet.rows();

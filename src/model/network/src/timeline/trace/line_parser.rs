@@ -25,7 +25,7 @@ use crate::intended::{LinkState, PathRule, RateOrNone};
 use longhaul_core::outage_cause::OutageCause;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{self, DeclaredUnit, DelayUnit, Span};
-use longhaul_formats::internal::unused_columns;
+use longhaul_formats::unused_columns;
 use longhaul_sheet::{
     ColumnHeader, ColumnMeaning, DirectiveKey, NodeNameIndex, NumberFormatDetector, Row, Sheet,
     SheetErrorKind, SheetNote, is_missing_value,

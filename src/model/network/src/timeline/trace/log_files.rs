@@ -13,11 +13,10 @@ use longhaul_core::limited_reader::MAX_FILE_BYTES;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::text_decoding::{self, TextDecodeError};
 use longhaul_core::topology::NodeName;
-use longhaul_formats::internal::{
-    RereadableFile, SheetChoice, TooManyProbes, is_ping_log, open_rereadable, read_matrix_file,
-    read_table_file,
+use longhaul_formats::{
+    ReadError, RereadableFile, RttSplit, SheetChoice, TooManyProbes, is_ping_log, open_rereadable,
+    read_matrix_file, read_table_file,
 };
-use longhaul_formats::{ReadError, RttSplit};
 
 /// The ends of a path that neither the file nor the selection names.
 pub(super) const DEFAULT_ENDS: [&str; 2] = ["here", "target"];
@@ -152,8 +151,7 @@ fn read(path: &Path) -> Result<Option<Content>, LogError> {
         error => LogError::Text(shown(path), error),
     };
     if path == Path::new("-") || !path.is_file() {
-        let bytes = read_matrix_file(path, SheetChoice::Only)?.bytes;
-        return Ok(from_text(String::from_utf8_lossy(&bytes).into_owned()));
+        return Ok(from_text(read_matrix_file(path, SheetChoice::Only)?.text));
     }
 
     let mut file = open_rereadable(path)?;
@@ -174,7 +172,7 @@ fn read(path: &Path) -> Result<Option<Content>, LogError> {
     let text = if is_text {
         read_text(open_rereadable(path)?).map_err(failed)?
     } else {
-        String::from_utf8_lossy(&read_table_file(path, SheetChoice::Only)?.bytes).into_owned()
+        read_table_file(path, SheetChoice::Only)?.text
     };
     Ok(from_text(text))
 }

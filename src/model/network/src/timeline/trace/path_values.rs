@@ -12,8 +12,6 @@ use longhaul_sheet::is_missing_value;
 /// The values of a path or link from one instant on. The base supplies those that are `None`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct PathValues {
-    /// An impairment that replaces the one of the base.
-    pub(crate) whole: Option<Box<Impairment>>,
     pub(crate) delay: Option<Delay>,
     pub(crate) jitter: Option<Span>,
     pub(crate) is_jitter_deviation: bool,
@@ -60,9 +58,6 @@ impl PathValues {
 
     /// Returns the impairment without a base and without the additional columns.
     pub(crate) fn impairment(&self) -> Impairment {
-        if let Some(whole) = &self.whole {
-            return Impairment::clone(whole);
-        }
         let mut impairment = Impairment::delay(self.delay.unwrap_or_default())
             .with_loss(self.loss.unwrap_or_default().into())
             .with_rate(self.rate.and_then(|rate| rate.0))

@@ -11,7 +11,8 @@ use super::log_files::{DEFAULT_ENDS, LogError, LogScan, selected_ends};
 use super::recording::FULL_HEADER;
 use crate::timeline::timestamp::Timestamp;
 use longhaul_core::sanitize::excerpt;
-use longhaul_formats::internal::{PingLogs, PingSample};
+use longhaul_core::text_decoding::decode_at;
+use longhaul_formats::{PingLogs, PingSample};
 
 /// Length from which the rest of a line is ignored.
 const MAX_LINE_BYTES: u64 = 4_096;
@@ -34,7 +35,7 @@ impl Default for PingLogReader {
 
 fn parse_date(text: &str) -> Option<Duration> {
     match Timestamp::parse(text, None).ok()? {
-        Timestamp::Clock(nanos) => Some(Duration::from_nanos(nanos.try_into().ok()?)),
+        Timestamp::Clock(nanos) => Some(Duration::from_nanos_u128(nanos)),
         Timestamp::Since(_) => None,
     }
 }
@@ -53,7 +54,8 @@ impl PingLogReader {
             bytes.clear();
             let mut limited = log.by_ref().take(MAX_LINE_BYTES);
             limited.read_until(b'\n', &mut bytes).map_err(failed)?;
-            if !bytes.ends_with(b"\n") {
+            let is_cut = !bytes.ends_with(b"\n");
+            if is_cut {
                 // `ping` may still be writing its last line.
                 if limited.limit() > 0 {
                     break;
@@ -61,10 +63,14 @@ impl PingLogReader {
                 log.skip_until(b'\n').map_err(failed)?;
             }
 
-            let line = String::from_utf8_lossy(&bytes);
             // A power failure leaves NUL bytes in place of some lines.
-            let text = line.trim_start_matches('\0');
-            if !self.logs.add_line(text) || text.len() < line.len() {
+            let whole = bytes.rsplit(|byte| *byte == 0).next().unwrap_or_default();
+            let text = match decode_at(whole, number) {
+                Ok(text) => text,
+                Err(_) if is_cut => "?".into(),
+                Err(error) => return Err(LogError::Text(file.to_owned(), error)),
+            };
+            if !self.logs.add_line(&text) || whole.len() < bytes.len() {
                 let skipped = self.skipped.get_or_insert_with(|| SkippedLines {
                     count: 0,
                     first: format!("{file}:{number}: `{}`", excerpt(text.trim())),

@@ -3,6 +3,7 @@
 //! Any line of a table can change the meaning of all others, as a caption or a decimal comma does.
 //! A first pass therefore checks that the file has no such line.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, Read, Seek};
 
@@ -12,6 +13,7 @@ use super::input::{LineHandler, TraceOptions, TraceSummary};
 use super::line_parser::{ParsedLine, TraceReader};
 use crate::timeline::timestamp::Timestamp;
 use crate::timeline::trace_error::{TraceError, TraceErrorKind};
+use longhaul_core::text_decoding::decode;
 use longhaul_sheet::{Row, Sheet, SheetErrorKind, SheetNote, trimmed};
 
 const SHORT_HEADER: &str = "time,from,to,delay_ms,loss";
@@ -90,10 +92,9 @@ impl<'a> Recording<'a> {
                 length += reader.skip_until(b'\n').ok()? as u64;
             }
 
-            let line = str::from_utf8(&bytes).ok().map(content);
-            match line.filter(|_| !is_too_long) {
+            match content(&bytes).filter(|_| !is_too_long) {
                 Some("") => {}
-                Some(line) if line.starts_with('#') && !line.contains('\0') => {
+                Some(line) if line.starts_with('#') => {
                     if line != neutral_comment && !is_neutral_comment(line) {
                         return None;
                     }
@@ -103,7 +104,8 @@ impl<'a> Recording<'a> {
                     std::mem::swap(&mut bytes, &mut previous);
                 }
                 Some(line) if header_width(line).is_some() => width = header_width(line),
-                line if may_skip && line.is_none_or(is_debris) => {
+                // A row in another encoding is no damage, and the reader of tables explains it.
+                _ if may_skip && (is_too_long || is_debris(&String::from_utf8_lossy(&bytes))) => {
                     damaged_lines.insert(number);
                 }
                 _ => return None,
@@ -173,7 +175,7 @@ impl RecordedFile<'_> {
         bad_lines: &mut BadLines,
         each: &mut LineHandler<'_>,
     ) -> Result<(), TraceError> {
-        let mut text = String::new();
+        let mut bytes = Vec::new();
         let mut width = SHORT_WIDTH;
         for number in 1..u64::MAX {
             if self.damaged_lines.contains(&number) {
@@ -183,11 +185,14 @@ impl RecordedFile<'_> {
                 bad_lines.check(number, Err(error))?;
                 continue;
             }
-            if !self.next_line(file, &mut text)? {
+            bytes.clear();
+            let count = self.reader.read_until(b'\n', &mut bytes);
+            if count.map_err(|error| read_error(file, error))? == 0 {
                 break;
             }
 
-            let line = content(&text);
+            let line = content(&bytes)
+                .ok_or_else(|| TraceError::at_line(file, number, TraceErrorKind::Damaged))?;
             let parsed =
                 if let Some(usual) = parser.recorded_line(number, line, width == FULL_WIDTH) {
                     Ok(usual)
@@ -212,13 +217,6 @@ impl RecordedFile<'_> {
         }
         Ok(())
     }
-
-    /// Replaces `text` with the next line. Returns `false` at the end.
-    fn next_line(&mut self, file: &str, text: &mut String) -> Result<bool, TraceError> {
-        text.clear();
-        let count = self.reader.read_line(text);
-        Ok(count.map_err(|error| read_error(file, error))? > 0)
-    }
 }
 
 fn read_error(file: &str, error: io::Error) -> TraceError {
@@ -242,9 +240,13 @@ fn unusual_line(
     parser.line(row)
 }
 
-fn content(line: &str) -> &str {
-    let line = line.strip_prefix('\u{feff}').unwrap_or(line);
-    line.trim_end_matches(['\r', '\n'])
+/// Returns the text of a line in UTF-8. Each line is decoded alone, as any may be damaged, or start
+/// one of several concatenated files.
+fn content(line: &[u8]) -> Option<&str> {
+    match decode(line) {
+        Ok(Cow::Borrowed(text)) => Some(text.trim_end_matches(['\r', '\n'])),
+        Ok(Cow::Owned(_)) | Err(_) => None,
+    }
 }
 
 /// Returns `true` for the header of a recording, even if a spreadsheet has changed its separator.
@@ -261,7 +263,7 @@ fn header_width(line: &str) -> Option<usize> {
 }
 
 fn is_neutral_comment(line: &str) -> bool {
-    !line.contains(['\r', '\0']) && is_neutral(&SheetNote::comment(0, line))
+    !line.contains('\r') && is_neutral(&SheetNote::comment(0, line))
 }
 
 /// Returns `true` for a line that cannot be a caption, and whose commas all separate cells.
@@ -277,9 +279,9 @@ fn is_plain_row(line: &str) -> bool {
 /// Returns `true` for a line that the parser of tables could not read either.
 fn is_debris(line: &str) -> bool {
     line.contains('\0')
-        || line.contains(char::is_alphanumeric)
-            && !line.contains(['"', '\r'])
-            && !is_plain_row(line.trim_start())
+        || line.contains(|c: char| c.is_alphanumeric() || c == char::REPLACEMENT_CHARACTER)
+            && !line.trim_end_matches(['\r', '\n']).contains(['"', '\r'])
+            && !is_plain_row(line.trim())
             && !line.contains("time,")
 }
 

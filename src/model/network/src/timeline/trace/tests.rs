@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
-use crate::timeline::{DeliveryTracePath, Timeline, TraceBaseline, parse_deliveries, write_moment};
+use crate::timeline::{Timeline, TraceBaseline, parse_deliveries, write_moment};
 use longhaul_core::topology::Node;
 use longhaul_core::units::Delay;
 use longhaul_harness::messages::assert_message;
@@ -37,7 +37,7 @@ fn accepts_all_unit_notations() {
         "#time,from,to,delay\n0,a,b,20\n#1,a,b,99\n1.5,a,b,30\n",
         "time|src_node|dst_node|one-way delay [µs]\n0|a|b|20000\n1.5|a|b|30000\n",
         "time_ms,from,to,delay_s\n\n# later\n1500,a,b,0.03\n0,a,b,0.02\n",
-        "\u{feff}TIME (ms),FROM,TO,DELAY (us)\r\n0,\"a\",b,20000\r\n1500,a,b,30000\r\n",
+        "TIME (ms),FROM,TO,DELAY (us)\r\n0,\"a\",b,20000\r\n1500,a,b,30000\r\n",
         "# start: 1700000000\nto,from,time,delay\nb,a,1700000000,20\nb,a,1700000001.5,30\n",
         "# start: 2023-11-14T22:13:20Z\ntime,from,to,delay\n1700000000,a,b,20\n1700000001.5,a,b,30\n",
         "time,from,to,delay,\n,,,,\n0,a,b,20,\n1.5,a,b,30,\n,,,,\n",
@@ -230,12 +230,10 @@ fn missing_columns_keep_base_values() {
 fn trace_rates_get_default_queue() {
     let mut base = base(None, None);
     base.queue = "50ms".parse().ok();
-    let (deliveries, _) = Trace::from_rates(&[DeliveryTracePath {
-        from: "a".parse().unwrap(),
-        to: "b".parse().unwrap(),
-        beside: base.network.paths[1].all.clone(),
-        deliveries: parse_deliveries("t", "100\n").unwrap(),
-    }]);
+    let mut deliveries = Trace::empty("t");
+    let ends = ["a", "b"].map(|name| name.parse().unwrap());
+    let trace = parse_deliveries("t", "100\n").unwrap();
+    deliveries.add_rates(&ends, &trace, Span::from_millis(100));
     let lines = parse_trace("t.csv", "time,from,to,delay,rate\n0,a,b,10,120kbit\n").unwrap();
     for trace in [deliveries, lines] {
         assert_eq!(

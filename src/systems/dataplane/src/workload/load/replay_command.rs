@@ -63,7 +63,6 @@ pub fn command() -> ExitCode {
     finish(|out| {
         let text = limited_reader::read(&args.trace)
             .with_context(|| format!("cannot read {}", args.trace.display()))?;
-        let text = String::from_utf8(text)?;
         let authority = args
             .url
             .authority()
@@ -129,6 +128,6 @@ pub fn start_line() -> io::Result<String> {
 /// request's kind.
 fn mix(path: &Path) -> anyhow::Result<RequestMix> {
     let name = path.display().to_string();
-    let bytes = limited_reader::read(path).with_context(|| format!("cannot read {name}"))?;
-    Ok(RequestMix::read(&name, &bytes, None, 0)?)
+    let text = limited_reader::read(path).with_context(|| format!("cannot read {name}"))?;
+    Ok(RequestMix::read(&name, text.as_bytes(), None, 0)?)
 }

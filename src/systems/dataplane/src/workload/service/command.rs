@@ -91,7 +91,7 @@ pub fn run(args: ServiceArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     if let (Some(file), Some(proxy)) = (&args.application, args.proxy) {
         let name = file.display().to_string();
         let text = limited_reader::read(file).with_context(|| format!("cannot read {name}"))?;
-        let parsed = Application::parse(&name, &text)?;
+        let parsed = Application::parse(&name, text.as_bytes())?;
         let graph = Arc::new(parsed.graph);
         times = parsed.times;
         anyhow::ensure!(

@@ -11,8 +11,7 @@ use longhaul_core::text_decoding;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{DeclaredUnit, scaled_decimal};
 use longhaul_core::yaml::YamlLocation;
-use longhaul_formats::Place;
-use longhaul_formats::internal::{parse_records, unused_columns};
+use longhaul_formats::{Place, parse_records, unused_columns};
 use longhaul_sheet::{
     ColumnHeader, ColumnMeaning, DirectiveKey, HeaderRow, Row, Sheet, SheetError, SheetErrorKind,
     SheetNote, is_missing_value, is_number, stated_unit,
