@@ -47,7 +47,11 @@ pub fn read_bytes_from(name: &str, reader: impl Read) -> Result<Vec<u8>, ReadErr
 
 /// Reads a file and returns its contents as UTF-8 bytes, for the parsers of lists and plans.
 pub fn read_bytes(path: &Path) -> Result<Vec<u8>, ReadError> {
-    Ok(read_path(path, |file| read_limited(file, SheetChoice::Only))?.text.into_bytes())
+    Ok(
+        read_path(path, |file| read_limited(file, SheetChoice::Only))?
+            .text
+            .into_bytes(),
+    )
 }
 
 /// The text of a file, or of one sheet of a workbook.
@@ -279,7 +283,10 @@ mod tests {
             assert_eq!(matrix.names()[1].as_str(), "ü");
             assert_eq!(matrix.delay(1, 0), Delay::from_millis(2));
             let cut = read_stream(&bytes[..bytes.len() - 1]).unwrap_err();
-            assert!(cut.to_string().starts_with("x: line 3 is not valid UTF-16"), "{cut}");
+            assert!(
+                cut.to_string().starts_with("x: line 3 is not valid UTF-16"),
+                "{cut}"
+            );
         }
     }
 
@@ -421,7 +428,12 @@ mod tests {
     #[test]
     fn rejects_endless_binary_input() {
         let error = read(Path::new("/dev/zero"), ReadOptions::default()).unwrap_err();
-        assert!(error.to_string().starts_with("/dev/zero: line 1 has a NUL byte"), "{error}");
+        assert!(
+            error
+                .to_string()
+                .starts_with("/dev/zero: line 1 has a NUL byte"),
+            "{error}"
+        );
     }
 
     #[test]

@@ -5,13 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::{Duration, Instant};
 
+use procfs::net::{ARPEntry, ARPFlags, RouteEntry};
+use procfs::process::Process;
+
 use super::compose;
 use super::compose::GUEST_OF;
 use super::events::{ContainerAction, ContainerEvent};
 use super::project_nodes::ProjectNodes;
 use super::run_tracker::gap;
 use longhaul_agent_client::engine::inspect::Container;
-use longhaul_agent_client::engine::procfs;
 use longhaul_core::message::Message;
 use longhaul_testbed::port::MonitorEvent;
 use longhaul_testbed::port::node_matching::{NO_REGION, REGION};
@@ -71,8 +73,11 @@ impl NeighbourScanner {
     fn read(&mut self) {
         self.last_read = Some(Instant::now());
         for (name, pid) in &self.nodes {
-            let [arp, routes] =
-                ["net/arp", "net/route"].map(|file| procfs::read(*pid, file).unwrap_or_default());
+            let Ok(process) = Process::new(pid.cast_signed()) else {
+                continue;
+            };
+            let arp = process.arp().unwrap_or_default();
+            let routes = process.route().unwrap_or_default();
             for address in peers(&arp, &routes) {
                 self.found
                     .entry(address.into())
@@ -112,39 +117,47 @@ impl NeighbourScanner {
 
 /// Returns the resolved addresses of an ARP table, except for the engine's own: gateways, and the
 /// first address of each subnet, which serves DNS in internal networks.
-fn peers(arp: &str, routes: &str) -> Vec<Ipv4Addr> {
+fn peers(arp: &[ARPEntry], routes: &[RouteEntry]) -> Vec<Ipv4Addr> {
     let mut engine = BTreeSet::new();
-    for line in routes.lines() {
-        let mut addresses = line
-            .split_whitespace()
-            .skip(1)
-            .map_while(|hex| u32::from_str_radix(hex, 16).ok().map(u32::from_be));
-        engine.extend(addresses.next().map(|subnet| subnet.wrapping_add(1)));
-        engine.extend(addresses.next());
+    for route in routes {
+        let first = Ipv4Addr::from_bits(route.destination.to_bits().wrapping_add(1));
+        engine.extend([first, route.gateway]);
     }
     // A container that is stopping has no routes left by which to recognise its gateway.
     if engine.is_empty() {
         return Vec::new();
     }
-    arp.lines()
-        .filter_map(|line| {
-            let mut fields = line.split_whitespace();
-            let address: Ipv4Addr = fields.next()?.parse().ok()?;
-            (fields.nth(1)? == "0x2" && !engine.contains(&address.to_bits())).then_some(address)
-        })
+    arp.iter()
+        .filter(|entry| entry.flags == ARPFlags::COM && !engine.contains(&entry.ip_address))
+        .map(|entry| entry.ip_address)
         .collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use procfs::FromBufRead;
+    use procfs::net::{ArpEntries, RouteEntries};
+
     use super::*;
 
     #[test]
     fn gateways_and_unresolved_entries_are_no_peers() {
-        let routes = "Iface Destination Gateway\neth0 00000000 FE00590A\neth1 0001590A 00000000\n";
-        let arp = "IP address HW type Flags\n10.89.0.254 0x1 0x2\n10.89.1.1 0x1 0x2\n10.89.1.7 0x1 0x2\n10.89.1.8 0x1 0x0\n";
-        assert_eq!(peers(arp, routes), [Ipv4Addr::new(10, 89, 1, 7)]);
-        assert_eq!(peers(arp, ""), [] as [IpAddr; 0]);
+        let routes = b"Iface Destination Gateway
+            eth0 00000000 FE00590A 3 0 0 0 00000000 0 0 0
+            eth1 0001590A 00000000 1 0 0 0 00FFFFFF 0 0 0";
+        let arp = b"IP address HW type Flags
+            10.89.0.254 0x1 0x2 02:00:00:00:00:01 * eth0
+            10.89.1.1 0x1 0x2 02:00:00:00:00:02 * eth1
+            10.89.1.7 0x1 0x2 02:00:00:00:00:03 * eth1
+            10.89.1.8 0x1 0x0 00:00:00:00:00:00 * eth1";
+        let routes = RouteEntries::from_buf_read(&routes[..])
+            .expect("valid routes")
+            .0;
+        let arp = ArpEntries::from_buf_read(&arp[..])
+            .expect("valid neighbours")
+            .0;
+        assert_eq!(peers(&arp, &routes), [Ipv4Addr::new(10, 89, 1, 7)]);
+        assert_eq!(peers(&arp, &[]), [] as [IpAddr; 0]);
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Finds the mistakes that would fail a job, before its project is started.
 
+use procfs::process::Process;
+
 use super::compose_cli::ComposeCli;
 use longhaul_agent_client::engine::engine_cli;
 use longhaul_agent_client::inventory::Engine;
@@ -12,10 +14,8 @@ impl ComposeCli {
     /// Fails if this user certainly cannot enter the project's containers: they belong to root's
     /// Docker, and this process has no capabilities.
     pub fn check_rights(&self) -> Result<(), TestbedError> {
-        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let is_unprivileged = status
-            .lines()
-            .any(|line| line == "CapEff:\t0000000000000000");
+        let status = Process::myself().and_then(|process| process.status());
+        let is_unprivileged = status.is_ok_and(|status| status.capeff == 0);
         // Another command line may select another engine.
         let is_docker =
             matches!(&*self.program(), "docker compose" | "docker-compose") || !self.has_files();

@@ -24,7 +24,7 @@ use nix::unistd::Pid;
 use procfs::{Current, LoadAverage};
 
 use longhaul_agent_client::engine::inspect::Container;
-use longhaul_agent_client::engine::procfs;
+use longhaul_agent_client::engine::procfs::container_ids;
 
 use longhaul_core::processes::{self};
 
@@ -190,7 +190,7 @@ impl Tracer {
         if !has_entered_container(pid) {
             return;
         }
-        let ids = procfs::container_ids(pid);
+        let ids = container_ids(pid);
         let shared = gate.lock();
         match ids.into_iter().find(|id| shared.watched.contains(id)) {
             Some(container) if shared.is_admitted(&container) => {}

@@ -8,6 +8,7 @@
 //! do not collide.
 
 use std::fs;
+use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, OwnedFd};
 
@@ -16,6 +17,9 @@ use netlink_packet_route::route::{
     RouteAddress, RouteAttribute, RouteMessage, RouteProtocol, RouteScope, RouteType,
 };
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
+use nix::unistd::Pid;
+use procfs::FromRead;
+use procfs::net::{RouteEntries, RouteEntry};
 
 use super::addressing::{IPV4_PREFIX, LAB_NETWORK};
 use super::interface_setup::{find, quiet_ipv6};
@@ -82,16 +86,19 @@ pub fn no_masquerading(source: std::io::Error) -> TestbedError {
     )(source)
 }
 
-/// Returns the next hop of the default route in the text of `/proc/net/route`.
-pub fn default_router(routes: &str) -> Option<Ipv4Addr> {
-    routes.lines().find_map(|line| {
-        let mut fields = line.split_whitespace();
-        fields
-            .nth(1)
-            .filter(|destination| *destination == "00000000")?;
-        let next_hop = u32::from_str_radix(fields.next()?, 16).ok()?;
-        Some(Ipv4Addr::from(next_hop.to_ne_bytes()))
-    })
+/// Returns the IPv4 routes of a process's network namespace, or of the calling thread's.
+pub fn routes(pid: Option<Pid>) -> io::Result<Vec<RouteEntry>> {
+    let process = pid.map_or_else(|| "thread-self".to_owned(), |pid| pid.to_string());
+    let routes = RouteEntries::from_file(format!("/proc/{process}/net/route"));
+    Ok(routes.map_err(io::Error::other)?.0)
+}
+
+/// Returns the next hop of the default route.
+pub fn default_router(routes: &[RouteEntry]) -> Option<Ipv4Addr> {
+    let default = routes
+        .iter()
+        .find(|route| route.destination.is_unspecified());
+    default.map(|route| route.gateway)
 }
 
 /// Builds the request that adds a default route via `gateway`.

@@ -5,14 +5,16 @@
 
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
+use std::thread;
 use std::time::Duration;
-use std::{fs, thread};
 
 use nix::errno::Errno;
 use nix::sys::ptrace;
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, setpgid};
+
+use longhaul_core::processes;
 
 use super::namespaces::fork_child;
 use longhaul_agent::process_control::set_name;
@@ -96,8 +98,7 @@ fn trace(parent: Pid, program: Pid) -> nix::Result<()> {
 fn poll(parent: Pid, program: Pid) -> io::Result<()> {
     let mut was_stopped = false;
     loop {
-        let is_stopped =
-            fs::read_to_string(format!("/proc/{parent}/status"))?.contains("\nState:\tT");
+        let is_stopped = processes::stat(parent).ok_or(Errno::ESRCH)?.state == 'T';
         if std::mem::replace(&mut was_stopped, is_stopped) != is_stopped {
             kill(
                 program,

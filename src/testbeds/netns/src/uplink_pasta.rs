@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::Signal;
 use nix::unistd::{Pid, pause};
 
-use super::gateway::{OUTSIDE, default_router};
+use super::gateway::{OUTSIDE, default_router, routes};
 use super::lab_process::die_with;
 use super::large_datagrams::OUTSIDE_MTU;
 use super::namespaces::{enter_network, enter_user, fork_child};
@@ -40,8 +40,8 @@ pub(super) fn start(gateway: &NodeNamespaces) -> Result<Child, UplinkError> {
     let mut pasta = spawn(gateway, anchor, &errors).map_err(system("cannot start `pasta`"))?;
     let deadline = Instant::now() + CONNECT_TIMEOUT;
     while Instant::now() < deadline {
-        let routes = fs::read_to_string(format!("/proc/{anchor}/net/route"))
-            .map_err(system("cannot read the routes of the lab's gateway"))?;
+        let routes =
+            routes(Some(anchor)).map_err(system("cannot read the routes of the lab's gateway"))?;
         let status = pasta
             .try_wait()
             .map_err(system("cannot check whether `pasta` is running"))?;

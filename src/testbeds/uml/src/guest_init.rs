@@ -180,10 +180,8 @@ fn run() -> anyhow::Result<JobExit> {
             &host.join(shared::CHANGED),
         )?;
     }
-    let counters = fs::read_to_string("/proc/vmstat").unwrap_or_default();
-    let was_out_of_memory = counters
-        .lines()
-        .any(|line| line.starts_with("oom_kill ") && line != "oom_kill 0");
+    let counters = procfs::vmstat().unwrap_or_default();
+    let was_out_of_memory = counters.get("oom_kill").is_some_and(|kills| *kills > 0);
     Ok(code.map_or(JobExit::TimeLimit, |code| JobExit::Code {
         code,
         elapsed,

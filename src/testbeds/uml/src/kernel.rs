@@ -5,6 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use procfs::{CpuInfo, Current};
+
 use crate::error::{UmlError, at, system};
 use longhaul_core::child::Start;
 use longhaul_core::remedy;
@@ -153,8 +155,7 @@ fn cached_path(name: &str) -> Option<PathBuf> {
 /// Returns `true` if this CPU supports `cpuid` faulting. Without it, programs can detect the
 /// hardware random generator, and those that use it are not reproducible.
 pub fn can_hide_rdrand() -> bool {
-    fs::read_to_string("/proc/cpuinfo")
-        .is_ok_and(|text| text.split_whitespace().any(|flag| flag == "cpuid_fault"))
+    CpuInfo::current().is_ok_and(|cpus| cpus.flags(0).unwrap_or_default().contains(&"cpuid_fault"))
 }
 
 #[cfg(test)]

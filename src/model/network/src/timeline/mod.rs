@@ -24,9 +24,7 @@ pub(crate) mod trace_error;
 
 pub use builder::{Timeline, TimelineBuilder, TimelineStep};
 pub use changed_paths::ChangedPaths;
-pub use delivery_trace::{
-    DeliveryTrace, parse_deliveries, parse_delivery_instants,
-};
+pub use delivery_trace::{DeliveryTrace, parse_deliveries, parse_delivery_instants};
 pub use longhaul_core::units::write_moment;
 pub use longhaul_shaping::timeline::{
     ActiveStep, MAX_SWITCHES, MAX_TRACE_RATIO, RepeatCount, ReplayGap, ReplaySchedule, StepSwitch,

@@ -6,7 +6,7 @@ use std::{fs, io};
 
 use super::relay::ServerLocator;
 use longhaul_core::log::OrLog;
-use longhaul_netns::gateway::default_router;
+use longhaul_netns::gateway::{default_router, routes};
 use longhaul_netns::uplink_pasta;
 use longhaul_tc::line::loopback::ServerAddress;
 use longhaul_tc::namespaces::own_addresses;
@@ -21,9 +21,7 @@ pub(super) struct OtherHosts {
 impl OtherHosts {
     /// Relays TCP unless the kernel forwards it.
     pub(super) fn connect(gateway: &OwnedFd, locator: &ServerLocator) -> io::Result<Self> {
-        let routes = run_in(gateway, || {
-            fs::read_to_string("/proc/thread-self/net/route")
-        })?;
+        let routes = run_in(gateway, || routes(None))?;
         let has_pasta = default_router(&routes) == Some(uplink_pasta::ROUTER);
         let relayed = if has_pasta {
             tracing::debug!("relaying TCP to other hosts in place of pasta");
@@ -53,6 +51,7 @@ pub(super) fn ipv6_warning(client: &OwnedFd, servers: &[ServerAddress]) -> Optio
     if has_fallen_back || !has_ipv6 {
         return None;
     }
+    // `procfs` rejects this file on kernels without UDP-Lite.
     let counters = run_in(client, || fs::read_to_string("/proc/thread-self/net/snmp6"))
         .or_log("cannot read the counters of IPv6")?;
     let failures = counters

@@ -1,8 +1,5 @@
 //! Starts the lab of a wrapped command, with outside access if this machine allows it.
 
-use std::fs;
-use std::net::Ipv4Addr;
-
 use super::nodes;
 use longhaul_agent::entry_points::wrap_environment;
 use longhaul_agent::lab_link::IPV4_NETWORK;
@@ -57,14 +54,10 @@ impl Reach {
 
 /// Returns a warning if this machine has a route to addresses that the lab uses itself.
 fn overlap_warning() -> Option<Message> {
-    let routes = fs::read_to_string("/proc/thread-self/net/route")
-        .or_log("cannot read this machine's routes")?;
-    let mut destinations = routes.lines().filter_map(|line| {
-        let number = u32::from_str_radix(line.split_whitespace().nth(1)?, 16).ok()?;
-        Some(Ipv4Addr::from(number.to_ne_bytes()))
-    });
-    destinations
-        .any(|destination| IPV4_NETWORK.contains(&destination))
+    let routes = gateway::routes(None).or_log("cannot read this machine's routes")?;
+    routes
+        .iter()
+        .any(|route| IPV4_NETWORK.contains(&route.destination))
         .then(|| {
             Message::warning(format!(
                 "the command cannot reach your hosts in {IPV4_NETWORK}, which `wrap` uses itself"
@@ -74,14 +67,13 @@ fn overlap_warning() -> Option<Message> {
 
 /// Fails if an uplink would lead nowhere.
 fn check_routes() -> Result<(), UplinkError> {
-    let routes = fs::read_to_string("/proc/thread-self/net/route")
-        .map_err(system("cannot read this machine's routes"))?;
+    let routes = gateway::routes(None).map_err(system("cannot read this machine's routes"))?;
     // With outside access, the router of a wrapped command is the node `server`.
     if gateway::default_router(&routes) == Some(gateway::ADDRESS) && is_inside_wrapper() {
         return Err(UplinkError::Nested);
     }
     // The kernel also uses routes that appear later, whereas `pasta` needs one to start.
-    if routes.lines().count() <= 1 && !kernel_forwards() {
+    if routes.is_empty() && !kernel_forwards() {
         return Err(UplinkError::Offline);
     }
     Ok(())

@@ -5,7 +5,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use nix::unistd::{SysconfVar, sysconf};
+use ::procfs::process::Process;
+use ::procfs::{Current, Uptime, ticks_per_second};
 
 use super::engine_cli::find;
 use super::inspect::Container;
@@ -42,10 +43,8 @@ impl ResolvedNamespace {
     /// Returns the time since the namespace's process started.
     pub(crate) fn age(&self) -> Option<Duration> {
         let ticks: f64 = self.fingerprint.as_ref()?.parse().ok()?;
-        let uptime = std::fs::read_to_string("/proc/uptime").ok()?;
-        let now: f64 = uptime.split_whitespace().next()?.parse().ok()?;
-        let per_second = sysconf(SysconfVar::CLK_TCK).ok()??;
-        Duration::try_from_secs_f64(now - ticks / per_second as f64).ok()
+        let now = Uptime::current().ok()?.uptime;
+        Duration::try_from_secs_f64(now - ticks / ticks_per_second() as f64).ok()
     }
 }
 
@@ -54,12 +53,10 @@ impl ResolvedNamespace {
 fn fingerprint(file: &Path) -> Option<String> {
     if let Ok(rest) = file.strip_prefix("/proc") {
         let process = Path::new("/proc").join(rest.iter().next()?);
-        let stat = std::fs::read_to_string(process.join("stat")).ok()?;
-        let (_, fields) = stat.rsplit_once(')')?;
-        let fields: Vec<&str> = fields.split_whitespace().collect();
+        let stat = Process::new_with_root(process).ok()?.stat().ok()?;
         // A zombie has left its namespaces.
-        let is_alive = !matches!(*fields.first()?, "Z" | "X");
-        return is_alive.then(|| fields.get(19).map(ToString::to_string))?;
+        let is_alive = !matches!(stat.state, 'Z' | 'X');
+        return is_alive.then(|| stat.starttime.to_string());
     }
     let meta = std::fs::metadata(file).ok()?;
     Some(format!("{}:{}", meta.dev(), meta.ino()))

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use procfs::process::Process;
+
 use super::inspect::Container;
 
 /// Length of a container's ID.
@@ -33,7 +35,7 @@ pub enum ProcessMismatchError {
     MissingAddress(IpAddr),
 }
 
-pub fn read(pid: u32, file: &str) -> Option<String> {
+fn read(pid: u32, file: &str) -> Option<String> {
     fs::read_to_string(format!("/proc/{pid}/{file}")).ok()
 }
 
@@ -95,10 +97,10 @@ fn local_addresses(fib_trie: &str, if_inet6: &str) -> BTreeSet<IpAddr> {
 
 /// Returns the names of a process's network interfaces, excluding longhaul's own.
 pub fn interfaces(pid: u32) -> BTreeSet<String> {
-    read(pid, "net/dev")
+    let devices = Process::new(pid.cast_signed()).and_then(|process| process.dev_status());
+    devices
         .unwrap_or_default()
-        .lines()
-        .filter_map(|line| Some(line.split_once(':')?.0.trim().to_owned()))
+        .into_keys()
         .filter(|name| !name.starts_with("lh"))
         .collect()
 }
@@ -118,7 +120,8 @@ pub fn has_had_traffic(pid: u32) -> bool {
 }
 
 fn counts_traffic(snmp: &str, snmp6: &str) -> bool {
-    // `snmp` has a line of names and a line of values for each protocol.
+    // `snmp` has a line of names and a line of values for each protocol. The crate `procfs` rejects
+    // both files on kernels without UDP-Lite.
     let lines: Vec<&str> = snmp.lines().collect();
     let ipv4 = lines.as_chunks::<2>().0.iter().flat_map(|pair| {
         let protocol = pair[0].split(':').next().unwrap_or_default();

@@ -3,14 +3,14 @@
 //! The result of `kill` proves nothing: it succeeds for a group even if a security module denies
 //! the signal to some of its processes.
 
-use std::fs;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use procfs::process::Process;
 
 use super::{StateReport, process_tree};
-use longhaul_core::processes::descendants;
+use longhaul_core::processes::{self, descendants};
 
 /// Timeout for all processes to act on a signal.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -62,11 +62,10 @@ fn confirm(
         .find(|pid| !has_effect(&threads(*pid)))
     {
         if Instant::now() > deadline {
-            let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
+            let name = processes::stat(pid).map_or_default(|stat| stat.comm);
             return StateReport::Failed(format!(
-                "{signal} had no effect on `{}`; if AppArmor confines it, add \
-                 `signal (receive) peer=*longhaul,` to its profile",
-                name.trim_end()
+                "{signal} had no effect on `{name}`; if AppArmor confines it, add \
+                 `signal (receive) peer=*longhaul,` to its profile"
             ));
         }
         std::thread::sleep(POLL_INTERVAL);
@@ -76,8 +75,7 @@ fn confirm(
 
 /// Returns this process's ID in `/proc`, which in some containers shows an outer PID namespace.
 fn own_pid() -> Option<Pid> {
-    let link = fs::read_link("/proc/self").ok()?;
-    link.to_str()?.parse().ok().map(Pid::from_raw)
+    Some(Pid::from_raw(Process::myself().ok()?.pid))
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,35 +92,28 @@ enum ThreadState {
 }
 
 impl ThreadState {
-    /// Interprets a `status` file. Returns `None` for a thread that has exited.
-    fn from_status(status: &str) -> Option<Self> {
-        match field(status, "State:")?.chars().next()? {
+    /// Interprets a state's letter and the mask of the process's pending signals. Returns `None` for
+    /// a thread that has exited.
+    fn new(state: char, pending: u64) -> Option<Self> {
+        match state {
             'Z' | 'X' => None,
             'T' => Some(Self::Stopped),
             't' => Some(Self::Traced),
             'D' => Some(Self::Blocked {
-                has_pending_stop: field(status, "ShdPnd:")
-                    .and_then(|mask| u128::from_str_radix(mask, 16).ok())
-                    .is_some_and(|mask| mask & (1 << (libc::SIGSTOP - 1)) != 0),
+                has_pending_stop: pending & (1 << (libc::SIGSTOP - 1)) != 0,
             }),
             _ => Some(Self::Active),
         }
     }
 }
 
-fn field<'a>(status: &'a str, name: &str) -> Option<&'a str> {
-    status
-        .lines()
-        .find_map(|line| line.strip_prefix(name))
-        .map(str::trim)
-}
-
 fn threads(pid: Pid) -> Vec<ThreadState> {
-    fs::read_dir(format!("/proc/{pid}/task"))
+    let threads = Process::new(pid.as_raw()).and_then(|process| process.tasks());
+    threads
         .into_iter()
         .flatten()
-        .filter_map(|entry| fs::read(entry.ok()?.path().join("status")).ok())
-        .filter_map(|status| ThreadState::from_status(&String::from_utf8_lossy(&status)))
+        .filter_map(|thread| processes::status(Pid::from_raw(thread.ok()?.tid)))
+        .filter_map(|status| ThreadState::new(status.state.chars().next()?, status.shdpnd))
         .collect()
 }
 
@@ -162,8 +153,7 @@ mod tests {
         ] {
             let threads: Vec<ThreadState> = states
                 .chars()
-                .map(|state| format!("Name:\tState: T\nState:\t{state}\nShdPnd:\t{pending:016x}\n"))
-                .filter_map(|status| ThreadState::from_status(&status))
+                .filter_map(|state| ThreadState::new(state, pending))
                 .collect();
             assert_eq!(is_stopped(&threads), expected, "{states} {pending}");
         }

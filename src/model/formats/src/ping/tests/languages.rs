@@ -125,11 +125,8 @@ fn reads_localized_windows() {
         let text = format!(
             "\r\n{header}\r\n{reply}\r\n{lost}\r\n\r\n10.77.0.2:\r\n    {counts}\r\n    (50%),\r\n    Min = 10ms, Max = 10ms, Avg = 10ms\r\n"
         );
-        let (ms, comments) = read(&[log("a", None, &text)]).unwrap_or_else(|error| {
-            panic!(
-                "{error}\n{text}"
-            )
-        });
+        let (ms, comments) =
+            read(&[log("a", None, &text)]).unwrap_or_else(|error| panic!("{error}\n{text}"));
         assert_eq!(
             (ms, &comments[1][..]),
             (vec![0.0, 5.0, 5.0, 0.0], "probes lost from a to b: 1 of 2"),
