@@ -69,31 +69,29 @@ impl Timestamp {
 fn date(text: &str) -> Option<u128> {
     let (day, time) = split_date(text)?;
     // Programs print zones as in `10:00 UTC` and `10:00 +0100`, and ISO 8601 has neither form.
-    let time = time
-        .replace(' ', "")
-        .replace("UTC", "Z")
-        .replace("GMT", "Z");
-    let text = [day, &time].concat();
-    let pieces = Pieces::parse(&text).ok()?;
+    let mut time = time.to_owned();
+    if !time.is_ascii() || time.contains([' ', 'T']) {
+        for (printed, iso) in [(" ", ""), ("UTC", "Z"), ("GMT", "Z"), ("−", "-")] {
+            time = time.replace(printed, iso);
+        }
+    }
+    time.insert_str(0, day);
+    let pieces = Pieces::parse(&time).ok()?;
+    let offset = pieces.to_numeric_offset().unwrap_or(Offset::UTC);
     // A zone's name, as in `[Europe/Paris]`, is not looked up.
-    let default = pieces
-        .time_zone_annotation()
-        .is_none()
-        .then_some(Offset::UTC);
-    let offset = pieces.to_numeric_offset().or(default)?;
-    let time = pieces.date().to_datetime(pieces.time().unwrap_or_default());
-    offset
-        .to_timestamp(time)
-        .ok()?
-        .as_nanosecond()
-        .try_into()
-        .ok()
+    if pieces.time_zone_annotation().is_some() || offset.seconds().abs() >= 86_400 {
+        return None;
+    }
+
+    let civil = pieces.date().to_datetime(pieces.time().unwrap_or_default());
+    let instant = offset.to_timestamp(civil).ok()?;
+    instant.as_nanosecond().try_into().ok()
 }
 
 /// Returns `true` if a valid timestamp has a time of day, but no zone.
 pub(super) fn lacks_zone(text: &str) -> bool {
     split_date(text)
-        .is_some_and(|(_, time)| !time.is_empty() && !time.contains(['+', '-', 'Z', 'z', 'T']))
+        .is_some_and(|(_, time)| !time.is_empty() && !time.contains(['+', '-', '−', 'Z', 'z', 'T']))
 }
 
 /// Splits a date after the separator before its time of day. Returns `None` for a number, although
@@ -131,6 +129,7 @@ mod tests {
             "2023-11-14T23:13:20+01:00",
             "2023-11-14 22:13:20 GMT",
             "2023-11-14 23:13:20 +0100",
+            "2023-11-14T21:13:20−01",
             "2023-11-14 17:43:20-0430",
         ] {
             let expected = Ok(Timestamp::Clock(1_700_000_000_000_000_000));
@@ -156,7 +155,7 @@ mod tests {
             "2023-11-14T10:00[Europe/Paris]",
             "2023-02-30",
             "1969-12-31",
-            "2023-11-14 10:00+26:00",
+            "2023-11-14 10:00+25:00",
             "2023-11-14 10:00+01:60",
             "20231114100000",
             "202311141000",
