@@ -445,8 +445,8 @@ mod tests {
         assert_eq!(
             read_limited(text.as_bytes(), SheetChoice::Only)
                 .unwrap()
-                .bytes,
-            text.as_bytes()
+                .text,
+            text
         );
     }
 

@@ -1,5 +1,6 @@
 //! Combines the tcconfig files of several hosts into one matrix.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use std::net::IpAddr;

@@ -12,7 +12,7 @@ use super::trace_error::{TraceError, TraceErrorKind};
 use crate::intended::{PathRule, RateOrNone};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Rate, Span};
-use longhaul_shaping::{DeliveryTimes, Impairment};
+use longhaul_shaping::DeliveryTimes;
 
 /// Bits that the link can send at each entry of a delivery trace.
 const BITS: u64 = 8 * 1_500;

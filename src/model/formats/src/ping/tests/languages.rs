@@ -1,7 +1,6 @@
 //! Tests for localized ping output of iputils and Windows.
 
 use super::{log, read};
-use crate::PingLog;
 
 /// Each case is iputils output in one language, with replies after 10 and 12 ms and one lost probe.
 #[test]
