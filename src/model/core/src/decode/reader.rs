@@ -137,8 +137,9 @@ token_visitors! {
     unit {
         Token::Unit => visit_unit(),
     }
-    // The YAML layer answers with an enum if the newtype is a value with its location.
+    // A value with its location is a map from the YAML parser, and an enum from our layer.
     newtype {
+        Token::Map(parts) => visit_map(PartsReader(parts)),
         Token::Newtype(source) => visit_newtype_struct(Reader(source)),
         Token::Enum(parts) => visit_enum(PartsReader(parts)),
     }
