@@ -17,7 +17,7 @@ fn serve(answer: impl Fn(&str) -> (u16, String) + Send + 'static) -> String {
             let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
             let (status, body) = answer(&head.join("\n"));
             let response = format!(
-                "HTTP/1.1 {status} -\r\nContent-Length: {}\r\n\r\n{body}",
+                "HTTP/1.1 {status} -\r\nLocation: /moved\r\nContent-Length: {}\r\n\r\n{body}",
                 body.len()
             );
             stream.write_all(response.as_bytes()).unwrap();
@@ -36,6 +36,7 @@ fn longhaul(line: &str, files: &[(&str, &str)], code: i32) -> String {
     let output = Command::new(env!("CARGO_BIN_EXE_longhaul"))
         .args(line.split_whitespace())
         .env("LONGHAUL_KUBECTL", "/nonexistent")
+        .env("CURL_HOME", directory.path())
         .current_dir(&directory)
         .output()
         .unwrap();
@@ -47,7 +48,7 @@ fn longhaul(line: &str, files: &[(&str, &str)], code: i32) -> String {
 
 fn assert_traffic(options: &str, files: &[(&str, &str)], code: i32, expected: &str) {
     let line =
-        format!("traffic --namespace shop --source opentelemetry -o - --prometheus {options}");
+        format!("traffic --namespace shop --metrics opentelemetry -o - --prometheus {options}");
     let text = longhaul(&line, files, code);
     assert!(text.contains(expected), "{line}: {text}");
 }
@@ -77,6 +78,23 @@ fn statuses_come_with_advice() {
         }
     }
     assert_traffic("http://me:#sesame@127.0.0.1:1", &[], 2, "%23");
+}
+
+#[test]
+fn curlrc_cannot_enable_redirects() {
+    let address = serve(|head| {
+        if head.starts_with("GET /moved") {
+            (200, calls(&[("prod", "7")]))
+        } else {
+            (302, String::new())
+        }
+    });
+    assert_traffic(
+        &format!("http://me:sesame@{address}"),
+        &[(".curlrc", "location\n")],
+        2,
+        "redirects are not followed",
+    );
 }
 
 #[test]

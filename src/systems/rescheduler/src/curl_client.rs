@@ -1,4 +1,6 @@
 //! HTTPS requests through `curl`, which has the system's authorities, proxies and `~/.netrc`.
+//!
+//! A TLS library would add over 3 % to the first build of the command.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -22,40 +24,18 @@ const UNTRUSTED_CERTIFICATE: i32 = 60;
 const TRAILER: &str = "\n%{http_code} %{time_namelookup} %{time_connect} %{time_pretransfer} \
                        %{time_total} %{redirect_url}";
 
-pub(crate) fn get(
-    url: &str,
-    credentials: &Credentials,
-    timeout: Duration,
-) -> Result<Response, HttpError> {
-    fetch(&mut Command::new("curl"), url, credentials, timeout)
-}
-
-/// Like [`get`], but ignores `~/.curlrc`, whose retries or redirects would hide failures.
-pub(crate) fn probe(
-    url: &str,
-    credentials: &Credentials,
-    timeout: Duration,
-) -> Result<Response, HttpError> {
-    fetch(&mut probe_command(), url, credentials, timeout)
-}
-
-fn probe_command() -> Command {
-    let mut curl = Command::new("curl");
-    // It has an effect only as the first argument.
-    curl.arg("-q");
-    curl
-}
-
 /// Fetches a URL. Secrets go to standard input, because other users can read a command line.
-fn fetch(
-    curl: &mut Command,
+pub(crate) fn get(
     url: &str,
     credentials: &Credentials,
     timeout: Duration,
 ) -> Result<Response, HttpError> {
     let mut files = Vec::new();
     let config = config(url, credentials, &mut files)?;
-    let mut child = curl
+    let mut child = Command::new("curl")
+        // Ignores `~/.curlrc`, whose retries would hide failures, and whose redirects would send
+        // the headers to other hosts. It has an effect only as the first argument.
+        .arg("-q")
         .args(["--silent", "--show-error", "--globoff", "--netrc-optional"])
         .args(["--config", "-", "--write-out", TRAILER])
         .args(["--max-time", &timeout.as_secs().to_string()])
@@ -146,33 +126,4 @@ fn option(name: &str, value: &str) -> String {
         .replace('"', "\\\"")
         .replace('\n', r"\n");
     format!("{name} = \"{value}\"\n")
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use std::fs;
-
-    use super::*;
-
-    #[test]
-    fn only_probes_ignore_curlrc() {
-        let home = std::env::temp_dir().join(format!("longhaul-curlrc-{}", std::process::id()));
-        fs::create_dir_all(&home).unwrap();
-        fs::write(home.join(".curlrc"), "range = 0-1\n").unwrap();
-        fs::write(home.join("page"), "whole").unwrap();
-        let url = format!("file://{}/page", home.display());
-        let bodies = [Command::new("curl"), probe_command()].map(|mut curl| {
-            curl.env("CURL_HOME", &home);
-            let response = fetch(
-                &mut curl,
-                &url,
-                &Credentials::default(),
-                Duration::from_secs(30),
-            );
-            String::from_utf8_lossy(&response.unwrap().body).into_owned()
-        });
-        fs::remove_dir_all(&home).unwrap();
-        assert_eq!(bodies, ["wh", "whole"]);
-    }
 }

@@ -1,4 +1,7 @@
 //! A blocking HTTP/1.1 client for single requests. The caller supplies TLS.
+//!
+//! Probes need the time of each handshake and a Unix socket, and the controller needs its own check
+//! of certificates. So this module opens the connection, and hyper does the rest.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -16,7 +19,7 @@ use crate::credentials::Credentials;
 
 pub(crate) const MAX_BODY_BYTES: usize = 64 << 20;
 
-/// A function that fetches an `https://` URL within a timeout.
+/// A function that fetches a URL with TLS or a password within a timeout.
 pub type HttpsClient = fn(&str, &Credentials, Duration) -> Result<Response, HttpError>;
 
 #[derive(Debug, Clone)]
@@ -56,14 +59,24 @@ pub enum HttpError {
 }
 
 /// Sends a GET request over a new connection. Redirects are not followed.
-pub fn get(url: &str, headers: &HeaderMap, timeout: Duration) -> Result<Response, HttpError> {
-    if !url.starts_with("http://") {
-        return Err(HttpError::Url);
+pub(crate) fn get(
+    url: &str,
+    credentials: &Credentials,
+    timeout: Duration,
+    https: HttpsClient,
+) -> Result<Response, HttpError> {
+    let uri: Uri = url.parse().map_err(|_| HttpError::Url)?;
+    let has_password = uri.authority().is_some_and(|it| it.as_str().contains('@'));
+    match uri.scheme_str() {
+        Some("http") if !has_password => {
+            get_over(url, &credentials.headers, timeout, async |_, tcp| Ok(tcp))
+        }
+        Some("http" | "https") => https(url, credentials, timeout),
+        _ => Err(HttpError::Url),
     }
-    get_over(url, headers, timeout, async |_, stream| Ok(stream))
 }
 
-/// Like [`get`], over the stream that `wrap` makes from the host's name and the connection.
+/// Sends a GET request over the stream that `wrap` makes from the host's name and the connection.
 pub fn get_over<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     url: &str,
     headers: &HeaderMap,
@@ -83,7 +96,7 @@ pub fn get_over<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     })
 }
 
-/// Like [`get`], to a server on a Unix socket.
+/// Sends a GET request to a server on a Unix socket.
 pub(crate) fn get_unix(
     socket: &Path,
     path: &str,

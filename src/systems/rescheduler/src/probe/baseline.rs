@@ -33,7 +33,7 @@ fn send_series(url: &str) -> Vec<ProbeSample> {
     };
     std::iter::repeat_with(|| {
         thread::sleep(INTERVAL);
-        request.send(curl_client::probe)
+        request.send(curl_client::get)
     })
     .take(PROBES)
     .collect()

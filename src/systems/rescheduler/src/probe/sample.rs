@@ -42,11 +42,7 @@ pub struct ProbeRequest {
 impl ProbeRequest {
     /// Sends the request directly. The round trip of the TCP handshake is subtracted.
     pub(crate) fn send(&self, https: HttpsClient) -> ProbeSample {
-        let result = if self.url.starts_with("https://") {
-            https(&self.url, &self.credentials, TIMEOUT)
-        } else {
-            http_client::get(&self.url, &self.credentials.headers, TIMEOUT)
-        };
+        let result = http_client::get(&self.url, &self.credentials, TIMEOUT, https);
         match self.check(result) {
             Ok(response) => ProbeSample::Answered {
                 ms: response
@@ -149,12 +145,12 @@ mod tests {
         ] {
             request.credentials.headers = parse_headers(headers).unwrap();
             request.status = status;
-            let sample = format!("{:?}", request.send(curl_client::probe));
+            let sample = format!("{:?}", request.send(curl_client::get));
             assert!(sample.contains(expected), "{sample}");
         }
         server.join().unwrap();
         "http://127.0.0.1:0/".clone_into(&mut request.url);
-        let sample = request.send(curl_client::probe);
+        let sample = request.send(curl_client::get);
         assert!(
             matches!(&sample, ProbeSample::Rejected(why) if why.contains("cannot connect")),
             "{sample:?}"

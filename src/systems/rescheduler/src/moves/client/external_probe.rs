@@ -152,7 +152,7 @@ impl ExternalProbe {
             ProbeTarget::Url(url) => {
                 request.url.clone_from(&url);
                 Ok(Self {
-                    prober: Prober::start(url, move || request.send(curl_client::probe)),
+                    prober: Prober::start(url, move || request.send(curl_client::get)),
                     _proxy: None,
                 })
             }

@@ -244,17 +244,12 @@ impl PrometheusClient {
     ) -> Result<HttpReply, QueryError> {
         let target = format!("/api/v1/query?query={}", percent_encoded(query));
         match &self.endpoint {
-            Endpoint::Url(url) if self.endpoint.has_tls() || self.endpoint.has_password() => {
-                match (self.https)(&format!("{url}{target}"), credentials, TIMEOUT) {
+            Endpoint::Url(url) => {
+                match http_client::get(&format!("{url}{target}"), credentials, TIMEOUT, self.https)
+                {
                     Err(HttpError::Untrusted(cause)) => Err(QueryError::Untrusted(cause)),
                     response => Ok(response?.into()),
                 }
-            }
-            Endpoint::Url(url) => {
-                Ok(
-                    http_client::get(&format!("{url}{target}"), &credentials.headers, TIMEOUT)?
-                        .into(),
-                )
             }
             Endpoint::Service {
                 namespace,
