@@ -51,10 +51,12 @@ spec:
                   type: string
                   enum: [Pending, Starting, Evicting, Undoing, Done, Refused, Undone, Failed]
                 message: {type: string}
+                waivedByRollback: {type: boolean, description: A rollback would not be refused for this reason.}
                 since: {type: string, format: date-time, description: Start of the phase.}
                 replacement: {type: string, description: Name of the new pod.}
                 servingSince: {type: string, format: date-time}
                 drainedAt: {type: string, format: date-time, description: End of the old pod's time to finish its requests.}
+                handoverEnd: {type: string, format: date-time, description: End of the time in which requests may fail because the old pod exits.}
                 subject:
                   description: The old pod, and the state of its Deployment at the start.
                   type: object

@@ -5,7 +5,7 @@ use std::io::Write;
 use longhaul_rescheduler::moves::client::{
     BatchEvaluation, BatchOutcome, BatchReport, MoveRecord, PreflightResult, TradeOffPolicy,
 };
-use longhaul_rescheduler::moves::{MoveImpact, Phase, client};
+use longhaul_rescheduler::moves::{MoveImpact, Phase};
 
 use super::move_command::{MoveArgs, MovePlan, done};
 use super::recommendation_output::{COLUMNS, consent_command};
@@ -79,15 +79,14 @@ impl MoveArgs {
             if let Some(refusal) = &check.refusal {
                 record.phase = Phase::Refused;
                 record.message.clone_from(refusal);
+                record.is_waived_by_rollback = check.is_waived_by_rollback;
                 writeln!(out, "{spec}: Refused: {refusal}")?;
             } else {
                 writeln!(out, "{spec}: possible")?;
                 print_impact("  ", check, out)?;
             }
-            if let Some(data) = check
-                .discards
-                .as_ref()
-                .filter(|data| !record.message.contains(*data))
+            if let Some(data) = &check.discards
+                && !check.is_refused_for_data
             {
                 writeln!(out, "  It would discard {data}.")?;
             }
@@ -170,7 +169,7 @@ impl MoveArgs {
             && self.workload.is_some()
             && !self.rollback
             && only.phase == Phase::Refused
-            && client::is_waived_by_rollback(&only.message)
+            && only.is_waived_by_rollback
         {
             writeln!(
                 out,

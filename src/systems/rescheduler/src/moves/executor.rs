@@ -193,10 +193,16 @@ impl<'a> PodMoveExecutor<'a> {
                  of the rescheduler's pod",
                 now,
             ),
-            Err(AdmissionError::Immovable(reason)) if reason.is_transient() => {
-                status.enter(retry, reason.to_string(), now)
+            Err(refusal) => {
+                let phase = match &refusal {
+                    AdmissionError::Immovable(reason) if reason.is_transient() => retry,
+                    _ => Phase::Refused,
+                };
+                MoveStatus {
+                    waived_by_rollback: refusal.is_waived_by_rollback(),
+                    ..status.enter(phase, refusal.to_string(), now)
+                }
             }
-            Err(refusal) => status.enter(Phase::Refused, refusal.to_string(), now),
         };
         self.store(pod_move, &next)
     }

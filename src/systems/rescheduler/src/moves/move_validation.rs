@@ -31,6 +31,16 @@ pub(crate) enum AdmissionError {
     Obstacle(#[from] SchedulingObstacle),
 }
 
+impl AdmissionError {
+    /// Returns `true` if the reason is a state of the workload that a rollback accepts.
+    pub(crate) fn is_waived_by_rollback(&self) -> bool {
+        matches!(
+            self,
+            Self::Immovable(MoveBlocker::Unready | MoveBlocker::Changing | MoveBlocker::Paused)
+        )
+    }
+}
+
 impl From<MoveBlocker> for AdmissionError {
     fn from(reason: MoveBlocker) -> Self {
         Self::Immovable(reason)

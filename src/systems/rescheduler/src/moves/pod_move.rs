@@ -118,6 +118,9 @@ pub struct MoveStatus {
     pub phase: Phase,
     /// A description of the current state. Empty until an executor has seen the move.
     pub message: String,
+    /// True if the move is refused for a state of the workload that a rollback accepts.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub waived_by_rollback: bool,
     /// The time at which the current phase started.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
@@ -145,6 +148,7 @@ impl MoveStatus {
         Self {
             phase,
             message: message.into(),
+            waived_by_rollback: false,
             since: self.since.filter(|_| phase == self.phase).or(Some(now)),
             ..self.clone()
         }
@@ -179,4 +183,35 @@ pub(crate) struct MovedPod {
     /// A description of the data that the move loses, with its owner's consent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) discards: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    /// The API server drops the fields that the schema lacks.
+    #[test]
+    fn schema_has_every_field_of_the_status() {
+        let time = Some(Timestamp(std::time::UNIX_EPOCH));
+        let status = json!(MoveStatus {
+            phase: Phase::Refused,
+            message: String::new(),
+            waived_by_rollback: true,
+            since: time,
+            subject: None,
+            replacement: Some(String::new()),
+            serving_since: time,
+            drained_at: time,
+            handover_end: time,
+        });
+
+        let text = include_bytes!("../../../../../manifests/rescheduler/podmoves.yaml");
+        let kind: Value = longhaul_core::yaml::parse(text).unwrap();
+        let schema = &kind["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
+        for field in status.as_object().unwrap().keys() {
+            let known = &schema["properties"]["status"]["properties"][field];
+            assert!(known.is_object(), "{field}");
+        }
+    }
 }

@@ -36,6 +36,9 @@ pub struct MoveRecord {
     pub to: String,
     pub phase: Phase,
     pub message: String,
+    /// True if the move is refused, but a rollback would not be.
+    #[serde(skip)]
+    pub is_waived_by_rollback: bool,
     pub seconds: f64,
 }
 
@@ -48,6 +51,7 @@ impl MoveRecord {
             to: spec.to.clone(),
             phase: Phase::Pending,
             message: String::new(),
+            is_waived_by_rollback: false,
             seconds: 0.0,
         }
     }
@@ -220,6 +224,7 @@ impl MoveBatch<'_> {
                 }
                 record.phase = status.phase;
                 record.message.clone_from(&status.message);
+                record.is_waived_by_rollback = status.waived_by_rollback;
                 record.seconds = clock.now().since(start).as_secs_f64();
                 (self.progress)(&format!(
                     "{:6.1} s  {:8}  {}",

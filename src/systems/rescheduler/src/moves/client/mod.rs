@@ -19,7 +19,6 @@ pub use self::batch_monitor::BatchSensors;
 pub use self::external_probe::{ExternalProbe, ProbeError, ProbeOptions, ProbeTarget};
 pub use self::preflight::{
     PreflightResult, RecommendationFileError, SavedRecommendation, TradeOffPolicy, assess, check,
-    is_waived_by_rollback,
 };
 use super::NAME;
 use super::pod_move::{MoveSpec, MoveStatus, PodMove};

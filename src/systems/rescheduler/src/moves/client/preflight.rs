@@ -18,6 +18,10 @@ use crate::traffic::{IgnoredCallers, TrafficGraph};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PreflightResult {
     pub refusal: Option<String>,
+    /// True if a rollback would not be refused for that reason.
+    pub is_waived_by_rollback: bool,
+    /// True if `refusal` already describes the data in `discards`.
+    pub is_refused_for_data: bool,
     /// The annotations, as `key=value`, that accept all the risks in `refusal`.
     pub consents: Vec<&'static str>,
     /// A description of the data that the move would lose.
@@ -120,6 +124,8 @@ fn explain(snapshot: &ClusterSnapshot, spec: &MoveSpec, error: &AdmissionError) 
         });
     let mut check = PreflightResult {
         refusal: Some(error.to_string()),
+        is_waived_by_rollback: error.is_waived_by_rollback(),
+        is_refused_for_data: false,
         consents: Vec::new(),
         impact: None,
         discards: pod
@@ -132,22 +138,13 @@ fn explain(snapshot: &ClusterSnapshot, spec: &MoveSpec, error: &AdmissionError) 
         let mut risks = snapshot.blockers(pod, &replicas);
         risks.retain(|risk| risk.consent().is_some() && (!spec.rollback || risk.blocks_rollback()));
         check.consents = risks.iter().filter_map(MoveBlocker::consent).collect();
+        check.is_refused_for_data = risks
+            .iter()
+            .any(|risk| matches!(risk, MoveBlocker::LocalData(_)));
         let reasons: Vec<String> = risks.iter().map(ToString::to_string).collect();
         check.refusal = Some(reasons.join("; "));
     }
     check
-}
-
-/// Returns `true` if a refusal's message names a state of the workload that a rollback accepts.
-// Released text: the status of a move holds its refusal only as a message.
-pub fn is_waived_by_rollback(refusal: &str) -> bool {
-    [
-        MoveBlocker::Unready,
-        MoveBlocker::Changing,
-        MoveBlocker::Paused,
-    ]
-    .iter()
-    .any(|reason| refusal.starts_with(&reason.to_string()))
 }
 
 #[derive(Debug, thiserror::Error)]

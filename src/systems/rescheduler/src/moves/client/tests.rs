@@ -566,7 +566,7 @@ fn unready_workload_returns_to_its_zone_only_in_a_rollback() {
     let mut snapshot = shop();
     snapshot.deploy("api", &["n1"], &json!({"status": {"conditions": []}}));
     let refusal = zone_migration::next_move(&snapshot, "api", "b", false).unwrap_err();
-    assert!(is_waived_by_rollback(&refusal.to_string()));
+    assert!(refusal.is_waived_by_rollback());
     let back = zone_migration::next_move(&snapshot, "api", "b", true)
         .unwrap()
         .unwrap();
