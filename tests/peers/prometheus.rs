@@ -227,12 +227,12 @@ fn each_metrics_source_yields_call_graph_edges() {
         ),
         (
             &server.url,
-            "--namespace a --source opentelemetry --names names.csv",
+            "--namespace a --metrics opentelemetry --names names.csv",
             "checkout,'=pay,,,120\n",
         ),
         (
             &server.url,
-            "--namespace books --source own.yaml",
+            "--namespace books --metrics own.yaml",
             "web,db,,,1200\n",
         ),
     ] {
@@ -267,7 +267,7 @@ fn each_metrics_source_yields_call_graph_edges() {
     );
 
     let before = fs::read(folder.join("edges.csv")).unwrap();
-    let output = traffic(folder, &server.url, "--namespace empty --source istio");
+    let output = traffic(folder, &server.url, "--namespace empty --metrics istio");
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(
         output.status.code() == Some(2) && errors.contains("no series from istio"),

@@ -49,7 +49,7 @@ enum ManifestSetCommand {
         #[command(flatten)]
         image: ImageArg,
         /// Time between latency measurements [default: by the number of nodes, from 20s to 10m]
-        #[arg(long = "every", alias = "interval", value_name = "DURATION", value_parser = time(Span::from_secs(10), Span::from_secs(86_400)))]
+        #[arg(long = "every", value_name = "DURATION", value_parser = time(Span::from_secs(10), Span::from_secs(86_400)))]
         interval: Option<Span>,
     },
     /// Agents that delay packets between the nodes
@@ -94,7 +94,7 @@ longhaul-cronjob. To build its image, and to copy its recording, see docs/kubern
         #[arg(long, default_value = "argmax", value_parser = PLUGINS.iter().map(|plugin| plugin.policy.name).collect::<Vec<_>>())]
         policy: String,
         /// Maximum time that the scheduler waits for longhaul's answer; late answers are ignored
-        #[arg(long = "timeout", alias = "patience", value_name = "DURATION", default_value = "200ms", value_parser = time(Span::from_millis(10), Span::from_secs(60)))]
+        #[arg(long = "timeout", value_name = "DURATION", default_value = "200ms", value_parser = time(Span::from_millis(10), Span::from_secs(60)))]
         patience: Span,
     },
     /// Proxy on each node that balances requests between the pods of services

@@ -56,12 +56,7 @@ pub(super) struct KubeMatrixArgs {
     #[arg(long, conflicts_with = "remote")]
     nodes_only: bool,
     /// One-way delay between Kubernetes pods in the same region, if the matrix does not specify one
-    #[arg(
-        long = "local-delay",
-        alias = "within",
-        value_name = "DELAY",
-        requires = "pods"
-    )]
+    #[arg(long = "local-delay", value_name = "DELAY", requires = "pods")]
     within: Option<Delay>,
     /// Name of the Kubernetes `PodDelays` object that stores the delays when --for is given
     /// [default: `delays`, or derived from the selector]

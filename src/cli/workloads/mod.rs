@@ -66,12 +66,7 @@ pub(super) struct TrafficSourceArgs {
     prometheus_cluster: Option<ClusterSelector>,
     /// Source of the traffic metrics in Prometheus: istio, linkerd, opentelemetry, or a file of
     /// custom queries [default: the first that has data]
-    #[arg(
-        long = "metrics",
-        alias = "source",
-        value_name = "NAME",
-        requires = "prometheus"
-    )]
+    #[arg(long = "metrics", value_name = "NAME", requires = "prometheus")]
     source: Option<String>,
     /// Table that maps service names in the Prometheus metrics to workloads, with the columns
     /// name,workload

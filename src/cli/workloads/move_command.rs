@@ -6,8 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context;
-use clap::builder::Resettable;
-use clap::{Arg, ArgGroup, Args, Id};
+use clap::{ArgGroup, Args};
 use longhaul_rescheduler::api::parse_name;
 use longhaul_rescheduler::moves::client::{
     BatchOutcome, BatchReport, BatchSensors, ExternalProbe, MoveBatch, MoveRecord, PreflightResult,
@@ -56,21 +55,9 @@ const CHECKING: [&str; 8] = [
     "delays",
 ];
 
-/// Lets given moves take the settings for Prometheus without `--prometheus`, as in 0.4.0.
-fn allow_with_given_moves(arg: Arg) -> Arg {
-    match arg.get_id().as_str() {
-        "prometheus_credentials" | "prometheus_cluster" | "source" | "names" => arg
-            .requires(Resettable::<Id>::Reset)
-            .requires("prometheus_or_moves"),
-        _ => arg,
-    }
-}
-
 /// Move pods of Deployments to other nodes
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("cluster").args(["kube", "context", "kubeconfig"]).multiple(true).required(true)))]
-#[command(group(ArgGroup::new("prometheus_or_moves").args(["prometheus", "workload", "recommendation"]).multiple(true)))]
-#[command(mut_args(allow_with_given_moves))]
 #[command(mut_arg("namespace", |arg| arg.short('n')))]
 #[command(override_usage = "longhaul move --kube [OPTIONS] [WORKLOAD FROM TO]...")]
 #[command(after_help = "\
@@ -133,13 +120,7 @@ pub(in crate::cli) struct MoveArgs {
     #[arg(long, short, value_name = "FILE")]
     pub(super) traffic: Option<PathBuf>,
     /// Matrix of one-way delays to use instead of the measured ones
-    #[arg(
-        long = "matrix",
-        alias = "delays",
-        short_alias = 'd',
-        short = 'm',
-        value_name = "MATRIX"
-    )]
+    #[arg(long = "matrix", short = 'm', value_name = "MATRIX")]
     delays: Option<PathBuf>,
     #[command(flatten)]
     split: SplitRtt,
@@ -153,7 +134,7 @@ pub(in crate::cli) struct MoveArgs {
     #[arg(long, value_name = "COUNT")]
     max_moves: Option<usize>,
     /// Maximum time that the placement policy may search [default: 1s]
-    #[arg(long = "time-limit", alias = "within", value_name = "DURATION", value_parser = time(Span::ZERO, YEAR))]
+    #[arg(long = "time-limit", value_name = "DURATION", value_parser = time(Span::ZERO, YEAR))]
     within: Option<Span>,
     /// Random seed of the placement policy
     #[arg(long, default_value_t = 1)]

@@ -39,7 +39,7 @@ pub(in crate::cli) struct TrafficArgs {
     namespace: TrafficSourceArgs,
     /// Write the totals to a CSV file for `place --traffic`, with the columns
     /// from,to,request,response,calls
-    #[arg(long, short, alias = "out", value_name = "FILE")]
+    #[arg(long, short, value_name = "FILE")]
     output: Option<PathBuf>,
     /// Draw the traffic; the extension (.svg, .png, .pdf) selects the format
     #[arg(long, value_name = "FILE")]

@@ -169,7 +169,7 @@ def place(folder: Path, url: str) -> subprocess.Popen[bytes]:
     (folder / "edges.csv").write_text("\n".join(["from,to,request,response,calls", *edges]))
     rows = [",".join([f"n{a}", *(str(abs(a - b) / 10) for b in range(NODES))]) for a in range(NODES)]
     (folder / "delays.csv").write_text("\n".join(["".join(f",n{a}" for a in range(NODES)), *rows]))
-    arguments = "place --kube --namespace team0 --traffic edges.csv --delays delays.csv --pin w0"
+    arguments = "place --kube --namespace team0 --traffic edges.csv --matrix delays.csv --pin w0"
     return subprocess.Popen([options.program, *arguments.split()], cwd=folder, env=os.environ | {"LONGHAUL_KUBECTL": "./kubectl"})
 
 

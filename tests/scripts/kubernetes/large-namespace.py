@@ -2,7 +2,7 @@
 """Fills an API server with 100 nodes and 100 Deployments of 10 pods, to time `place --kube`.
 
     tests/scripts/kubernetes/large-namespace.py URL
-    longhaul place --kube --namespace large --traffic edges.csv --delays delays.csv --pin w0
+    longhaul place --kube --namespace large --traffic edges.csv --matrix delays.csv --pin w0
 
 URL is that of `kubectl proxy` to a test cluster whose controller manager is stopped, as no kubelet
 runs these pods. The two files are written to the current folder.

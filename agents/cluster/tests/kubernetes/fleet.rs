@@ -28,7 +28,7 @@ fn thousand_agents_cause_few_api_writes() {
     };
     // A long interval, because each new interval assigns new peers and causes another write per
     // agent.
-    cluster.install("measure --interval 24h");
+    cluster.install("measure --every 24h");
     cluster.kubectl("--namespace=longhaul delete daemonset longhaul-agent");
     // The scheduler and the controllers are busy with a thousand new nodes for a while.
     cluster.kubectl("--namespace=longhaul rollout status deployment/longhaul-refresh --timeout=2m");

@@ -19,7 +19,7 @@ fn measures_and_publishes_latencies() {
         ));
     }
     cluster.apply(NETWORK_TOPOLOGY);
-    let manifests = cluster.install("measure --interval 10s");
+    let manifests = cluster.install("measure --every 10s");
     let additions = ["metrics", "network-topology", "node-labels"].map(|set| cluster.install(set));
     every_path_is_measured(&cluster);
     results_are_published(&cluster);

@@ -7,7 +7,7 @@ use crate::cluster::{Cluster, Finished, file, start};
 /// Starts a two-node cluster with the measuring agents and the testbed.
 fn with_measuring_pods(network: &str) -> Option<Cluster> {
     let cluster = start(2, network, &[])?;
-    cluster.install("measure --interval 10s");
+    cluster.install("measure --every 10s");
     cluster.install("testbed");
     cluster.wait_for_testbed(2);
     cluster.eventually("the pods measure", || cluster.latencies().0 == Some(0));

@@ -152,7 +152,7 @@ fn matrix_follows_joining_and_leaving_nodes() {
     let Some(cluster) = start(8, "routes", &[]) else {
         return;
     };
-    cluster.install("measure --interval 10s");
+    cluster.install("measure --every 10s");
     cluster.eventually("eight nodes are measured", || is_measured(&cluster, 8));
     for node in 6..=8 {
         cluster.remove_node(node);

@@ -92,7 +92,7 @@ fn watch_records_through_a_rollout() {
     let Some(cluster) = start(NODES, "routes", &[]) else {
         return;
     };
-    cluster.install("measure --interval 10s");
+    cluster.install("measure --every 10s");
     cluster.eventually("the agents measure", || cluster.latencies().0 == Some(0));
     // This one keeps reading the measuring agents' results after the testbed is installed.
     let mut reading = Watch::start(&cluster, "--kube");

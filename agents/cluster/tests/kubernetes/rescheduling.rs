@@ -218,7 +218,7 @@ fn controller_observes_then_moves_then_rolls_back() {
     let sets = [
         "traffic",
         "testbed",
-        "measure --interval 10s",
+        "measure --every 10s",
         "rescheduler --namespaces shop",
     ];
     let Some(cluster) = start_shop(&sets) else {

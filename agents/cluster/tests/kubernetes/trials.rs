@@ -50,7 +50,7 @@ fn plan_compares_policies_on_manifests() {
     cluster
         .longhaul(&command)
         .refused("longhaul manifests rescheduler");
-    for set in ["traffic", "measure --interval 10s", "rescheduler"] {
+    for set in ["traffic", "measure --every 10s", "rescheduler"] {
         cluster.install(set);
     }
     cluster.wait_for_rescheduler();
