@@ -162,6 +162,7 @@ spec:
                       problems:
                         type: array
                         items: {type: string}
+                      conflict: {description: The problem with a pod that a command or another object holds., type: string}
                       proof:
                         description: Result of the last pings from one of its pods.
                         type: object

@@ -142,7 +142,7 @@ impl SimulatedTestbed for NodeObjects {
         let names = self.nodes.iter().map(|node| &node.name);
         let templates = names.map(|name| json!({"metadata": {"name": name}}));
         let mut client = self.server.connect(world, command.may_fail);
-        let mut store = NodeDelaysStore::new(&mut client, &self.nodes, templates.collect(), false);
+        let mut store = NodeDelaysStore::new(&mut client, &self.nodes, templates.collect());
         let outcome = commit(&mut store, command.edit);
 
         // The agents' lock keeps commands apart. The generations alone protect only whole changes.
@@ -226,7 +226,7 @@ impl SimulatedTestbed for PodObject {
             BaseChange::Keep | BaseChange::Replace(_) => None,
         };
         let mut client = self.server.connect(world, command.may_fail);
-        let mut store = PodDelaysStore::new(&mut client, &self.pods, spec, true);
+        let mut store = PodDelaysStore::new(&mut client, &self.pods, spec);
         commit(&mut store, command.edit)
     }
 

@@ -55,10 +55,6 @@ subjects:
   - kind: ServiceAccount
     name: longhaul-proxy
     namespace: longhaul-proxy
-  # Of an earlier release, until it is removed.
-  - kind: ServiceAccount
-    name: longhaul-proxy
-    namespace: longhaul
 ---
 # Leads each pod to the proxy of its own node.
 apiVersion: v1

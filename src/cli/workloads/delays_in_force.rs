@@ -38,15 +38,14 @@ pub(super) fn delays_in_force(kubectl: &Kubectl) -> anyhow::Result<Option<Measur
         delays.check_services().map_err(NotMeasured::ServiceRule)?;
         let changed_at = delays.changed_at;
         // `clear`, and a command that holds delays, leave no object with the time of their change.
-        if changed_at.is_none() && has_testbed(kubectl)? {
-            if delays.interval <= MAX_INTERVAL {
-                delays.changed_at = Some(started_at);
-            } else {
-                delays.blind_spot.get_or_insert(UNDATED.to_owned());
-            }
+        let is_undated = changed_at.is_none() && has_testbed(kubectl)?;
+        if is_undated && delays.interval <= MAX_INTERVAL {
+            delays.changed_at = Some(started_at);
         }
         let Err(outdated) = delays.check() else {
-            delays.blind_spot.iter().for_each(|note| print_note(note));
+            if is_undated && delays.interval > MAX_INTERVAL {
+                print_note(UNDATED);
+            }
             return Ok(Some(MeasuredDelays {
                 changed_at,
                 ..delays

@@ -95,6 +95,7 @@ def agent_report(node: str) -> dict[str, object]:
         {
             "caller": ADDRESSES[caller],
             "server": ADDRESSES[server],
+            "port": 80,
             "calls": calls,
             "request": calls * request,
             "response": calls * response,

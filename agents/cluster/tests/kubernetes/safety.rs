@@ -26,8 +26,8 @@ fn delays_are_removed_after_cluster_failures() {
     deleted_kinds_end_delays(&cluster);
 }
 
-/// Checks that an invalid object causes the delays to be removed. The schema is relaxed, as in an
-/// earlier release, so that the API server accepts the object.
+/// Checks that an invalid object causes the delays to be removed. The schema is relaxed, so that
+/// the API server accepts the object.
 fn invalid_objects_end_delays(cluster: &Cluster) {
     let path = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/paths/items/properties/delay/pattern";
     let lenient = json!([{"op": "remove", "path": path}]);

@@ -163,10 +163,9 @@ fn survives_rollout_reboot_new_node_and_api_restart() {
     let (folder, commands) = read_page();
     let run = |command: &str| shell(&cluster, folder.path(), command);
     let replay = &commands[2];
-    for set in ["testbed", "measure --interval 10s", "metrics"] {
+    for set in ["testbed", "measure --every 10s", "metrics"] {
         cluster.install(set);
     }
-    old_definition_falls_back(&cluster, folder.path(), replay);
 
     run(&format!("{replay} --objects --from-creation > all.json"));
     assert!(ping_ms(&cluster) < 9.0);
@@ -207,26 +206,6 @@ fn survives_rollout_reboot_new_node_and_api_restart() {
     wait_until_in_step(&cluster, "after a second replay");
 
     only_follows_the_target_port(&cluster);
-}
-
-/// Checks a replay under the definition of 0.6.0, which has no field `timeline`.
-fn old_definition_falls_back(cluster: &Cluster, folder: &Path, replay: &str) {
-    let spec = "/spec/versions/0/schema/openAPIV3Schema/properties/spec";
-    let patch = json!([
-        {"op": "remove", "path": format!("{spec}/properties/timeline")},
-        {"op": "remove", "path": format!("{spec}/x-kubernetes-validations/1")},
-    ]);
-    cluster.kubectl(&format!(
-        "patch crd nodedelays.longhaul.dev --type=json --patch={patch}"
-    ));
-
-    let output = shell(cluster, folder, &format!("{replay} 2>&1"));
-    assert!(output.contains("only the agents keep"), "{output}");
-    assert_eq!(cluster.kubectl("get nodedelays"), "");
-    assert!(ping_ms(cluster) >= ROUND_TRIPS_MS[0]);
-
-    cluster.longhaul("clear --kube").succeeded();
-    cluster.install("testbed");
 }
 
 fn only_follows_the_target_port(cluster: &Cluster) {

@@ -1,7 +1,7 @@
 //! Builds a cluster's delay matrix from the `NodeLatencies` objects of its nodes. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Delay, Rtt};
@@ -9,10 +9,6 @@ use longhaul_matrix::{DelayMatrix, Metadata};
 
 use super::node_latencies::LatenciesObject;
 use super::peer_selection::MAX_FULL_MESH_NODES;
-
-/// Number of measurement intervals after which a node's last result is considered stale and treated
-/// as missing. A result stays fresh for at least 45 minutes regardless.
-const STALE_INTERVALS: u32 = 3;
 
 /// The latest measured latencies of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -128,12 +124,6 @@ fn is_lost(object: &LatenciesObject, all: &[&LatenciesObject]) -> bool {
         })
         .collect();
     paths.iter().all(|(_, p50)| p50.is_none()) && paths.iter().any(|(at, _)| *at > own)
-}
-
-/// Returns the age up to which the result of an agent of any version may be current. Agents before
-/// 0.6.0 rewrite an unchanged status only every half hour.
-pub(crate) fn max_age(interval: Duration) -> Duration {
-    (interval * STALE_INTERVALS).max(Duration::from_mins(45))
 }
 
 fn rounds_of(object: &LatenciesObject) -> Vec<PathRtt> {

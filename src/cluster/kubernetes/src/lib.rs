@@ -70,8 +70,8 @@ pub use manifests::{
     manifests, parse_image,
 };
 pub use node_delays::{
-    DELAYS_KIND, DELAYS_PLURAL, NodeDelaysObject, NodeDelaysSpec, NodeDelaysStatus, Path,
-    UnvalidatedNodeDelays, ValidatedSpec,
+    DELAYS_KIND, DELAYS_PLURAL, NodeDelaysSpec, NodeDelaysStatus, Path, UnvalidatedNodeDelays,
+    ValidatedSpec,
 };
 pub use node_latencies::{
     CONFIG_MAP, Condition, GROUP, KIND, KubernetesObject, LatenciesObject, Metadata,
@@ -83,7 +83,7 @@ pub use pod_delays::{
     NodeState, POD_DELAYS_KIND, POD_DELAYS_NAME, POD_DELAYS_PLURAL, PodDelaysSpec, PodDelaysStatus,
     RegionDelays, RegionPath, UnsupportedImpairment,
 };
-pub use pod_discovery::{PODS, PodError, PodQuery, REGION, RegionPodsError, UnvalidatedPodDelays};
+pub use pod_discovery::{PODS, PodError, PodQuery, REGION};
 pub use pod_networks::{PodNetworks, PodOutsideNodeNetwork};
 pub use region_pod::{RegionPod, region_of};
 pub use spec_parsing::SpecError;

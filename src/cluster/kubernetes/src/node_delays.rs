@@ -128,8 +128,6 @@ pub struct NodeDelaysStatus {
     pub conditions: Vec<Condition>,
 }
 
-pub type NodeDelaysObject = KubernetesObject<NodeDelaysSpec, NodeDelaysStatus>;
-
 /// A `NodeDelays` object whose spec may be invalid, since users write these by hand.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnvalidatedNodeDelays {

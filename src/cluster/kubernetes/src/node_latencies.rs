@@ -70,7 +70,7 @@ pub struct NodeLatenciesStatus {
     pub conditions: Vec<Condition>,
 }
 
-/// Round-trip statistics for one peer. Agents before 0.6.0 write no `min`, `max` and `probes`.
+/// Round-trip statistics for one peer. A stored status may lack `min`, `max` and `probes`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PathLatency {
     pub to: String,

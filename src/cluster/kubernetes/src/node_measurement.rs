@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
-use crate::latency_matrix::{max_age, measured_at};
+use crate::latency_matrix::measured_at;
 use crate::node_latencies::{LatenciesObject, PathLatency};
 use longhaul_core::units::Span;
 
@@ -39,15 +39,8 @@ impl LatenciesObject {
 
     pub(crate) fn max_age(&self) -> Duration {
         let interval = self.spec.interval.as_duration();
-        // Agents that count their probes also write every measurement.
-        match self
-            .paths()
-            .iter()
-            .filter_map(|path| path.probes)
-            .reduce(u32::saturating_add)
-        {
-            Some(probes) => (interval + PROBE_INTERVAL.as_duration() * probes) * 2 + AGE_MARGIN,
-            None => max_age(interval),
-        }
+        let counts = self.paths().iter().filter_map(|path| path.probes);
+        let probes = counts.fold(0, u32::saturating_add);
+        (interval + PROBE_INTERVAL.as_duration() * probes) * 2 + AGE_MARGIN
     }
 }

@@ -96,6 +96,9 @@ pub struct NodeState {
     pub delayed: usize,
     #[serde(default)]
     pub problems: Vec<String>,
+    /// One of the `problems`, if its cause is that a command or another object holds a pod.
+    #[serde(default)]
+    pub conflict: Option<String>,
 }
 
 /// Error for an impairment that a `PodDelays` object cannot express.

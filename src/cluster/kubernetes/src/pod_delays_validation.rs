@@ -78,7 +78,7 @@ pub(crate) fn not_allowed(namespace: &str) -> String {
 }
 
 /// Formats a pod as `pod:NAMESPACE/NAME`, for use as the sender or receiver of a path override.
-pub(crate) fn pod_end(pod: &RegionPod) -> String {
+fn pod_end(pod: &RegionPod) -> String {
     format!("{POD}{}/{}", pod.namespace, pod.name)
 }
 

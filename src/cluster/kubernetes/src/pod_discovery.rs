@@ -5,15 +5,10 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 
-use longhaul_rescheduler::cluster::{Metadata, Node, Pod, Service};
+use longhaul_rescheduler::cluster::{Metadata, Node, Pod};
 
-use super::kubectl::{
-    Kubectl, KubectlError, RejectionReason, by_name, default_if, is_starting, node_name, text,
-};
-use super::node_latencies::{GROUP, KubernetesObject};
-use super::pod_delays::{POD_DELAYS_NAME, POD_DELAYS_PLURAL, PodDelaysStatus};
+use super::kubectl::{Kubectl, KubectlError, by_name, is_starting, node_name};
 use super::region_pod::RegionPod;
 
 /// Namespace and application name of the agents that delay pods.
@@ -28,9 +23,6 @@ const NODE_REGION: &str = "topology.kubernetes.io/region";
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Polling interval while pods are starting.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-
-/// A `PodDelays` object with an unparsed spec, since users may have written it by hand.
-pub type UnvalidatedPodDelays = KubernetesObject<Value, PodDelaysStatus>;
 
 /// Criteria for selecting pods.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -202,28 +194,6 @@ fn why_without_address(pod: &Pod) -> &str {
 }
 
 impl Kubectl {
-    /// Finds the chosen pods, each with the name of the agent pod on its node. If `is_strict`,
-    /// waits for starting pods and fails on those that do not start.
-    pub fn region_pods(
-        &self,
-        choice: &PodQuery,
-        is_strict: bool,
-    ) -> Result<Vec<(RegionPod, String)>, RegionPodsError> {
-        let selected = self.select_pods(choice, is_strict)?;
-        match selected
-            .obstacles
-            .into_iter()
-            .find(|(_, error)| match error {
-                PodError::HostNetwork { .. } => choice.needs_regions,
-                PodError::NoAddress { .. } => is_strict,
-                _ => true,
-            }) {
-            Some((_, error)) => Err(error.into()),
-            None if selected.pods.is_empty() => Err(choice.no_pods().into()),
-            None => Ok(selected.pods),
-        }
-    }
-
     /// Looks up the chosen pods. If `waits` is set, first waits for pods that are starting.
     pub(crate) fn select_pods(
         &self,
@@ -283,73 +253,12 @@ impl Kubectl {
         }
         Ok(all)
     }
-
-    /// Reads the default `PodDelays` object of `namespace`, or of kubectl's context if that is
-    /// `None`. Returns `None` if the object or its kind is missing.
-    pub fn pod_delays(
-        &self,
-        namespace: Option<&str>,
-    ) -> Result<Option<UnvalidatedPodDelays>, KubectlError> {
-        let kind = format!("{POD_DELAYS_PLURAL}.{GROUP}");
-        let namespace = namespace.map(|name| format!("--namespace={name}"));
-        let mut args = vec![&*kind];
-        args.extend(namespace.as_deref());
-        default_if(RejectionReason::UnknownKind, self.list::<Value>(&args))?
-            .into_iter()
-            .find(|object| text(object, "/metadata/name") == POD_DELAYS_NAME)
-            .map(|object| longhaul_core::json::from_value(object).map_err(KubectlError::Malformed))
-            .transpose()
-    }
-
-    /// Deletes the default `PodDelays` object of `namespace`. Returns `true` if it existed.
-    pub fn delete_pod_delays(&self, namespace: Option<&str>) -> Result<bool, KubectlError> {
-        if self.pod_delays(namespace)?.is_none() {
-            return Ok(false);
-        }
-        let kind = format!("{POD_DELAYS_PLURAL}.{GROUP}");
-        let namespace = namespace.map(|name| format!("--namespace={name}"));
-        let mut args = vec!["delete", &kind, "--ignore-not-found", POD_DELAYS_NAME];
-        args.extend(namespace.as_deref());
-        self.run(&args, None)?;
-        Ok(true)
-    }
-
-    /// Returns the Services with a cluster IP that select some of `pods`, which must share a
-    /// namespace. These need special handling, because packets to a cluster IP leave a pod before
-    /// their receiver is chosen.
-    pub fn services_to(&self, pods: &[RegionPod]) -> Vec<String> {
-        let Some(first) = pods.first() else {
-            return Vec::new();
-        };
-        let namespace = format!("--namespace={}", first.namespace);
-        // The result is only used for a hint, which is omitted if the user may not list Services.
-        let services: Vec<Service> = self.list(&["services", &namespace]).unwrap_or_default();
-        services
-            .iter()
-            .filter(|service| service.addresses().next().is_some())
-            .filter(|service| leads_to(service, pods))
-            .map(|service| service.metadata.name.clone())
-            .collect()
-    }
-}
-
-fn leads_to(service: &Service, pods: &[RegionPod]) -> bool {
-    pods.iter().any(|pod| service.selects(&pod.labels))
-}
-
-/// Failure to find pods.
-#[derive(Debug, thiserror::Error)]
-pub enum RegionPodsError {
-    #[error(transparent)]
-    Kubectl(#[from] KubectlError),
-    #[error(transparent)]
-    Pod(#[from] PodError),
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
@@ -361,10 +270,6 @@ mod tests {
         });
         change(&mut pod);
         longhaul_core::json::from_value(pod).unwrap()
-    }
-
-    fn service(selector: &Value) -> Service {
-        longhaul_core::json::from_value(json!({"spec": {"selector": selector}})).unwrap()
     }
 
     #[test]
@@ -390,9 +295,6 @@ mod tests {
             pod["metadata"]["labels"] = json!({SHORT_REGION: "ap"});
         });
         assert_eq!(own_region(&short), Some("ap"));
-        assert!(leads_to(&service(&json!({REGION: "eu"})), &found));
-        assert!(!leads_to(&service(&json!({REGION: "us"})), &found));
-        assert!(!leads_to(&service(&json!({})), &found));
     }
 
     #[test]

@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
-use crate::latency_matrix::max_age;
 use crate::node_latencies::{LatenciesObject, PathLatency};
 use crate::peer_selection::MAX_FULL_MESH_NODES;
 
@@ -68,7 +67,7 @@ impl RecordedPaths {
             .iter()
             .map(LatenciesObject::max_age)
             .max()
-            .unwrap_or_else(|| max_age(Duration::ZERO))
+            .unwrap_or_else(|| longest_pause(Duration::ZERO))
             * 2
     }
 
@@ -136,7 +135,7 @@ impl RecordedPaths {
         let end = self.last.values().filter_map(|last| last.latest()).max();
         self.last
             .iter()
-            .filter(|(_, last)| last.latest().map(|at| at + max_age(self.interval)) >= end)
+            .filter(|(_, last)| last.latest().map(|at| at + longest_pause(self.interval)) >= end)
             .filter_map(|(path, _)| self.due_gap(path, now))
             .collect()
     }
@@ -209,6 +208,12 @@ fn expected_paths(
         .filter(|(from, to)| from != to)
         .map(|(from, to)| (from.to_owned(), to.to_owned()))
         .collect()
+}
+
+/// Returns the time after which a path without a new line counts as ended, while the cluster cannot
+/// tell. A recording may have a longer interval than the agents have now.
+fn longest_pause(interval: Duration) -> Duration {
+    (interval * 3).max(Duration::from_mins(45))
 }
 
 #[cfg(test)]

@@ -16,8 +16,6 @@ pub struct MeasuredDelays {
     pub interval: Duration,
     /// The last time at which longhaul changed the delays, if that is known.
     pub changed_at: Option<SystemTime>,
-    /// The reason why such changes are unknown, if they are.
-    pub blind_spot: Option<String>,
     /// True if longhaul treats some ports or protocols differently, which pings cannot show.
     pub has_service_rule: bool,
 }

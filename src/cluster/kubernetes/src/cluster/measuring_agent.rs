@@ -113,12 +113,6 @@ async fn confirm_losses(client: Client, paths: &mut Vec<PathLatency>, peers: &[P
     };
     match agents {
         Ok(agents) => drop_departed(paths, peers, &agents),
-        // With the role of an earlier release, no loss would ever be reported.
-        Err(error) if is_forbidden(&error) => {
-            tracing::warn!(
-                "may not list EndpointSlices, so restarts of agents can look like loss; apply the manifests of this version"
-            );
-        }
         Err(error) => {
             tracing::warn!(
                 error = format!("{error:#}"),
@@ -127,10 +121,6 @@ async fn confirm_losses(client: Client, paths: &mut Vec<PathLatency>, peers: &[P
             drop_departed(paths, peers, &[]);
         }
     }
-}
-
-fn is_forbidden(error: &anyhow::Error) -> bool {
-    matches!(error.downcast_ref::<kube::Error>(), Some(kube::Error::Api(status)) if status.is_forbidden())
 }
 
 /// Parses the node's `NodeLatencies` object. An invalid object is logged and treated as missing.

@@ -52,11 +52,11 @@ fn answer(uri: &Uri, agent: &Mutex<TrafficAgent>) -> TextResponse {
     let report = match (uri.path(), window, probed) {
         ("/readyz", ..) => return TextResponse::line(StatusCode::OK, "ok"),
         ("/flows", Some(window), None) => agent.report(window),
-        ("/slots", Some(window), Some(namespace)) => agent.report_slots(window, &namespace),
+        ("/slots", _, Some(namespace)) => agent.report_slots(&namespace),
         _ => {
             return TextResponse::line(
                 StatusCode::NOT_FOUND,
-                "not found; use /flows?seconds=N, /slots?seconds=N&probed=NAMESPACE or /readyz",
+                "not found; use /flows?seconds=N, /slots?probed=NAMESPACE or /readyz",
             );
         }
     };

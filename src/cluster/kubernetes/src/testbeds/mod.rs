@@ -14,7 +14,6 @@ mod pod_cleanup;
 mod pod_delays_objects;
 mod pod_delays_store;
 mod pod_object_changes;
-mod pod_overrides;
 mod pod_selection;
 mod pod_testbed;
 mod target_ports;

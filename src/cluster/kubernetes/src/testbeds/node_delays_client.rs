@@ -12,7 +12,6 @@ use crate::spec_parsing::parse_spec;
 use crate::{
     DELAYS_KIND, DELAYS_PLURAL, GROUP, NodeDelaysSpec, UnvalidatedNodeDelays, VERSION, instant,
 };
-use longhaul_agent::earlier_form;
 use longhaul_core::message::results;
 use longhaul_core::topology::Node;
 use longhaul_shaping::{Backend, BackendChoice, Row, RowPath};
@@ -28,8 +27,6 @@ pub(super) struct NodeDelaysClient<'a> {
     /// The label selector that chose the nodes, which is empty for all. `None` if they were named.
     pub(super) selector: Option<&'a str>,
     pub(super) nodes: &'a [TestbedNode],
-    /// True if an agent may be too old for objects as this version writes them.
-    pub(super) needs_earlier_form: bool,
 }
 
 impl NodeDelaysClient<'_> {
@@ -64,9 +61,6 @@ impl NodeDelaysClient<'_> {
         });
         if let Some(selector) = self.selector {
             object["metadata"]["annotations"] = json!({ SELECTOR_ANNOTATION: selector });
-        }
-        if self.needs_earlier_form {
-            earlier_form::convert(&mut object["spec"]);
         }
         object
     }

@@ -11,7 +11,6 @@ use super::delay_objects::{DelayObjects, name_of, write_all};
 use super::node_delays_client::receiver;
 use crate::delay_lifetime::set_end;
 use crate::{NodeDelaysSpec, UnvalidatedNodeDelays, ValidatedSpec};
-use longhaul_agent::earlier_form;
 use longhaul_agent::protocol::{NodeStatus, ReplayPhase, ReplayProgress};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_network::intended::Expiry;
@@ -28,22 +27,15 @@ pub struct NodeDelaysStore<'a> {
     /// The object of each node as it was last read or written. One that does not exist yet has
     /// neither a generation nor a spec.
     objects: Vec<Value>,
-    needs_earlier_form: bool,
 }
 
 impl<'a> NodeDelaysStore<'a> {
     /// `templates` has the object to create for each of the `nodes`, without a spec.
-    pub fn new(
-        api: &'a mut dyn DelayObjects,
-        nodes: &'a [Node],
-        templates: Vec<Value>,
-        needs_earlier_form: bool,
-    ) -> Self {
+    pub fn new(api: &'a mut dyn DelayObjects, nodes: &'a [Node], templates: Vec<Value>) -> Self {
         Self {
             api,
             nodes,
             objects: templates,
-            needs_earlier_form,
         }
     }
 
@@ -66,10 +58,6 @@ impl<'a> NodeDelaysStore<'a> {
         } else if let Some(spec) = object["spec"].as_object_mut() {
             spec.insert("row".to_owned(), json!(row));
             spec.retain(|field, _| field != "paths" && field != "except");
-        }
-
-        if self.needs_earlier_form {
-            earlier_form::convert(&mut object["spec"]);
         }
         object
     }

@@ -68,7 +68,6 @@ impl NodeSelection {
                 _ => Some(self.selector.as_deref().unwrap_or_default()),
             },
             nodes,
-            needs_earlier_form: false,
         }
     }
 
@@ -220,7 +219,7 @@ impl NodeSelection {
             &hosts(&nodes)?,
             shell,
             false,
-            |hosts| Box::new(NodeTestbedAdapter::new(self.clone(), nodes, hosts)),
+            |_| Box::new(NodeTestbedAdapter::new(self.clone(), nodes)),
         )
     }
 

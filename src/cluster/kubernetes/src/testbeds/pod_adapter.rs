@@ -3,9 +3,6 @@
 mod tracking;
 
 use super::background_lookup::BackgroundLookup;
-use super::pod_delays_objects::PodDelaysObject;
-use super::pod_delays_store::{outdated_agents, validated};
-use super::pod_overrides::overrides_after;
 use super::pod_selection::{OverlappingPodDelays, PodSelection, region, undelayable};
 use super::target_ports::with_target_ports;
 use super::{NewNodeTracker, UndelayedNode};
@@ -29,19 +26,8 @@ use longhaul_testbed::port::{
 };
 use longhaul_testbed::transaction::{AgentStore, MatrixRefresh, RuleEdit, commit};
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
-use serde_json::json;
 use std::cell::RefCell;
 use std::time::{Duration, Instant, SystemTime};
-
-/// The first agent protocol version whose rules can match on just the source port or just the
-/// destination port, which is needed to delay Service traffic.
-const ONE_SIDED_PORTS: u32 = 6;
-
-/// The protocol version of the first agents that read `spec.rules`.
-const RULES: u32 = 8;
-
-/// The protocol version of the first agents that can tell a rejection from a partition.
-const REJECTIONS: u32 = 11;
 
 /// Shortest pause between readings of the rules, and its least ratio to the time that one takes.
 const RULE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -55,10 +41,6 @@ pub(super) struct PodTestbedAdapter {
     lookup: BackgroundLookup<SelectedPods>,
     names: Vec<NodeName>,
     obstacles: Vec<(String, PodError)>,
-    /// True if the agents can delay requests to Services.
-    can_route: bool,
-    can_keep_rules: bool,
-    can_reject: bool,
     /// Warnings about Services, collected when a region table was last mapped onto the pods.
     caveats: RefCell<Option<Vec<Message>>>,
     new_nodes: NewNodeTracker,
@@ -73,14 +55,8 @@ impl PodTestbedAdapter {
         selected: SelectedPods,
         hosts: &HostTestbed,
     ) -> Self {
-        let all_speak = |protocol| {
-            (0..selected.pods.len()).all(|pod| hosts.speaks(pod, protocol) || hosts.is_lost(pod))
-        };
         Self {
             selection,
-            can_route: all_speak(ONE_SIDED_PORTS),
-            can_keep_rules: all_speak(RULES),
-            can_reject: all_speak(REJECTIONS),
             names: hosts.nodes().iter().map(|node| node.name.clone()).collect(),
             agents: selected
                 .pods
@@ -108,60 +84,14 @@ impl PodTestbedAdapter {
     }
 
     fn with_services(&self, intended: IntendedNetwork) -> Result<IntendedNetwork, TestbedError> {
-        let frontends = if self.can_route {
-            self.selection.frontends()
-        } else {
-            Err("the agents are too old to support this".to_owned().into())
-        };
         let mut network = intended.to_network();
-        self.caveats.replace(Some(match frontends {
+        self.caveats.replace(Some(match self.selection.frontends() {
             Ok(services) => cluster_ip_delays::route(&mut network, &self.pods, &services),
             Err(error) => vec![Message::note(format!(
                 "requests to cluster IPs are not delayed, only their replies: {error}"
             ))],
         }));
         intended.with_network(network).map_err(mismatch)
-    }
-
-    /// Stores a change in the object that keeps the delays, and waits for the agents.
-    fn change_object(
-        &self,
-        object: &PodDelaysObject,
-        change: &RuleChange,
-        regions: &Regions,
-    ) -> Result<RuleEditOutcome, TestbedError> {
-        if change.selects_ports() {
-            let message = format!(
-                "{object} cannot have rules for ports; for --only, --except and --hang, clear it \
-                 and use `apply` without --for"
-            );
-            return Err(TestbedError::new(ErrorKind::Unsupported, message));
-        }
-
-        let task = validated(&object.json)?;
-        match change {
-            // Rules could not undo the overrides of an earlier version.
-            RuleChange::Set(rule) if !self.can_keep_rules || !task.overrides.is_empty() => {
-                let (overrides, paths) = overrides_after(&task, &self.pods, &self.names, rule)?;
-                let mut wanted = object.json.clone();
-                wanted["spec"]["overrides"] = json!(overrides);
-                self.selection.replace(&wanted, Some(object))?;
-
-                let (written, _) = self.selection.wait_for_agents(object)?;
-                match written.problems().pop() {
-                    Some(problem) => Err(TestbedError::new(ErrorKind::Node, problem)),
-                    None => Ok(RuleEditOutcome {
-                        paths,
-                        ..RuleEditOutcome::default()
-                    }),
-                }
-            }
-            _ if !self.can_keep_rules => Err(outdated_agents()),
-            _ => {
-                self.selection
-                    .change_object(object, &self.pods, (change, regions), self.can_reject)
-            }
-        }
     }
 
     fn change_rows(
@@ -370,7 +300,9 @@ impl TestbedAdapter for PodTestbedAdapter {
             }) => RuleEditOutcome {
                 nodes: testbed.nodes().to_vec(),
                 operations: 1,
-                ..self.change_object(&object, change, regions)?
+                ..self
+                    .selection
+                    .change_object(&object, &self.pods, change, regions)?
             },
             Some(OverlappingPodDelays { object, .. }) => {
                 return Err(mismatch(format!(

@@ -17,7 +17,7 @@ use longhaul_testbed::TestbedError;
 /// A `PodDelays` object, which may be invalid.
 #[derive(Debug, Clone)]
 pub(super) struct PodDelaysObject {
-    /// The object as it was written, so that an update keeps the fields of other versions.
+    /// The object as it was written, so that an update keeps all its fields.
     pub(super) json: Value,
     pub(super) state: PodDelaysState,
 }
@@ -211,10 +211,27 @@ impl PodDelaysObject {
             .filter(|_| status.observed_generation == metadata.generation)
     }
 
+    fn state_on(&self, node: &str) -> Option<&NodeState> {
+        let state = self.state.status.nodes.get(node)?;
+        (state.generation == self.state.metadata.generation).then_some(state)
+    }
+
     /// Returns the first problem that the agent of a node reports.
     pub(super) fn problem_on(&self, node: &str) -> Option<String> {
-        let (_, state) = self.states().into_iter().find(|(name, _)| name == node)?;
-        state.problems.into_iter().next()
+        self.state_on(node)?.problems.first().cloned()
+    }
+
+    /// Returns the [conflict](NodeState::conflict) that the agent of a node reports.
+    pub(super) fn conflict_on(&self, node: &str) -> Option<String> {
+        self.state_on(node)?.conflict.clone()
+    }
+
+    /// Returns `true` if any agent reports this problem.
+    pub(super) fn has_problem(&self, problem: &String) -> bool {
+        let states = self.states();
+        states
+            .iter()
+            .any(|(_, state)| state.problems.contains(problem))
     }
 
     /// Returns the distinct reasons why the object's delays are not in effect.

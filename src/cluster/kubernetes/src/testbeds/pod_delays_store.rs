@@ -7,12 +7,11 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::delay_objects::{DelayObjects, name_of, write_all};
-use super::pod_overrides::refuse_links;
 use crate::RegionPod;
 use crate::pod_delays_validation::ValidatedPodDelays;
 use longhaul_agent::protocol::NodeStatus;
-use longhaul_network::intended::{Expiry, NameScope, Rules};
-use longhaul_shaping::Backend;
+use longhaul_network::intended::{Expiry, NameScope, RuleChange, Rules};
+use longhaul_shaping::{Backend, Row};
 use longhaul_testbed::port::mismatch;
 use longhaul_testbed::transaction::{
     Absence, AbsentNodes, NetworkUpdate, RuleLayout, RuleStore, StoredNetwork, WriteReport,
@@ -30,8 +29,29 @@ pub struct PodDelaysStore<'a> {
     object: Value,
     /// The spec that a refresh writes, with its table and its end.
     new_spec: Option<Value>,
-    /// False if an agent would take a rejection for a partition.
-    can_reject: bool,
+    clearing: Clearing,
+}
+
+/// The paths on which an edit undoes `set`. `spec.overrides` lies beneath the rules, so no rule can
+/// undo it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Clearing {
+    NoPath,
+    SomePaths,
+    AllPaths,
+}
+
+impl From<&RuleChange> for Clearing {
+    fn from(change: &RuleChange) -> Self {
+        match change {
+            RuleChange::Set(rule) if rule.puts_back_all() => Self::AllPaths,
+            RuleChange::Set(rule) if rule.puts_back() => Self::SomePaths,
+            RuleChange::Several { changes, .. } => {
+                changes.iter().map(Self::from).fold(Self::NoPath, Self::max)
+            }
+            _ => Self::NoPath,
+        }
+    }
 }
 
 impl<'a> PodDelaysStore<'a> {
@@ -39,15 +59,21 @@ impl<'a> PodDelaysStore<'a> {
         api: &'a mut dyn DelayObjects,
         pods: &'a [RegionPod],
         new_spec: Option<Value>,
-        can_reject: bool,
     ) -> Self {
         Self {
             api,
             pods,
             object: Value::Null,
             new_spec,
-            can_reject,
+            clearing: Clearing::NoPath,
         }
+    }
+
+    /// Lets `set --clear` remove `spec.overrides` with the rules, if `change` is that.
+    #[must_use]
+    pub fn for_change(mut self, change: &RuleChange) -> Self {
+        self.clearing = change.into();
+        self
     }
 
     /// Returns the `pods` with the names by which the rules of `object` select them.
@@ -64,6 +90,11 @@ impl<'a> PodDelaysStore<'a> {
             }
         }
 
+        if self.clearing == Clearing::AllPaths
+            && let Some(spec) = spec.as_object_mut()
+        {
+            spec.remove("overrides");
+        }
         if *rules != Rules::default() {
             spec["rules"] = json!(json!(rules).to_string());
         } else if let Some(spec) = spec.as_object_mut() {
@@ -85,15 +116,26 @@ impl RuleStore for PodDelaysStore<'_> {
     fn read(&mut self) -> Result<StoredNetwork, TestbedError> {
         self.object = self.api.list()?.pop().unwrap_or_default();
         let task = validated(&self.object)?;
-        let scope = task.scope(self.pods);
-        let network = task.network(self.pods);
+        if self.clearing == Clearing::SomePaths && !task.overrides.is_empty() {
+            let message = "the PodDelays object has `spec.overrides`, which cannot be undone for \
+                           single paths; edit that field, or use `set --clear` without names";
+            return Err(TestbedError::new(ErrorKind::Unsupported, message));
+        }
 
-        let statuses = (0..self.pods.len()).map(|from| NodeStatus {
-            backend: Some(Backend::Userspace),
-            row: task
-                .rules
-                .row(&scope, from, &network.row(&scope.nodes, from)),
-            ..NodeStatus::default()
+        let scope = task.scope(self.pods);
+        let nodes = &scope.nodes;
+        let network = task.network(self.pods);
+        let table = task.delays.network(self.pods);
+        let statuses = (0..nodes.len()).map(|from| {
+            let mut row = task.rules.row(&scope, from, &network.row(nodes, from));
+            if self.clearing == Clearing::AllPaths {
+                row = row.remembering(&table.row(nodes, from), nodes);
+            }
+            NodeStatus {
+                backend: Some(Backend::Userspace),
+                row,
+                ..NodeStatus::default()
+            }
         });
         Ok(StoredNetwork {
             present: statuses.enumerate().collect(),
@@ -109,18 +151,11 @@ impl RuleStore for PodDelaysStore<'_> {
         let rows = update.nodes.iter().filter_map(|(_, state)| state.as_ref());
         refuse_links(rows.map(|(row, _)| row))?;
         let rules = update.rules.cloned().unwrap_or_default();
-        if rules.has_rejections() && !self.can_reject {
-            return Err(outdated_agents());
-        }
 
         let mut wanted = self.object.clone();
         wanted["spec"] = self.spec_with(&rules);
         for written in write_all(self.api, std::slice::from_ref(&wanted)) {
             self.object = written?;
-        }
-        // The API server drops a field that its definition of the kind lacks.
-        if wanted["spec"]["rules"].is_string() && self.object["spec"]["rules"].is_null() {
-            return Err(outdated_agents());
         }
 
         let problems = self.api.wait(&[name_of(&wanted).to_owned()])?;
@@ -147,8 +182,79 @@ pub(super) fn validated(object: &Value) -> Result<ValidatedPodDelays, TestbedErr
     })
 }
 
-pub(super) fn outdated_agents() -> TestbedError {
-    let message = "the installed manifest set `pods` is too old for this change; apply it again: \
-                   longhaul manifests pods | kubectl apply -f -";
-    TestbedError::new(ErrorKind::Unsupported, message)
+fn refuse_links<'a>(mut rows: impl Iterator<Item = &'a Row>) -> Result<(), TestbedError> {
+    let has_link = |row: &Row| {
+        let mut paths = row.paths.iter();
+        row.downlink.is_some() || paths.any(|path| path.impairment.uplink.is_some())
+    };
+    if rows.any(has_link) {
+        let message =
+            "`--up` and `--down` set per-node rates, which a PodDelays object does not support";
+        return Err(TestbedError::new(ErrorKind::Unsupported, message));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::pod_delays_validation::tests::{object, pod};
+    use crate::testbeds::pod_identity;
+    use longhaul_network::intended::{PathChanges, PathRule, Regions};
+    use longhaul_testbed::transaction::{RuleEdit, commit};
+
+    impl DelayObjects for Value {
+        fn list(&mut self) -> Result<Vec<Value>, TestbedError> {
+            Ok(vec![self.clone()])
+        }
+
+        fn write(&mut self, objects: &[Value]) -> Vec<Result<Value, TestbedError>> {
+            self.clone_from(&objects[0]);
+            vec![Ok(self.clone())]
+        }
+
+        fn wait(&mut self, _: &[String]) -> Result<BTreeMap<String, String>, TestbedError> {
+            Ok(BTreeMap::new())
+        }
+    }
+
+    /// Sets or clears a delay. Returns the delay from `eu` to `us` before and after, as reported.
+    fn set(object: &mut Value, ends: [&str; 2], delay: Option<&str>) -> Result<String, ErrorKind> {
+        let pods = [pod("a", "eu", 1), pod("c", "us", 3)];
+        let changes = PathChanges {
+            delay: delay.map(|delay| delay.parse().unwrap()),
+            ..PathChanges::default()
+        };
+        let change = RuleChange::Set(PathRule::new(ends, false, &changes));
+        let scope = PodDelaysStore::scope(object, &pods).unwrap();
+        let identity = pod_identity();
+        let regions = Regions::default();
+        let edit = RuleEdit::for_rules(&identity, scope, &change, &regions);
+
+        let mut store = PodDelaysStore::new(object, &pods, None).for_change(&change);
+        let outcome = commit(&mut store, &edit).map_err(|error| error.kind())?;
+        let (before, now) = &outcome.rows[0];
+        let [before, now] = [before, now].map(|row| row.pings_to(pods[1].addresses[0]));
+
+        let (_, stored) = &validated(object).unwrap().rows(&pods, &[], |_| true)[0];
+        assert_eq!(stored.pings_to(pods[1].addresses[0]), now);
+        Ok(format!("{before} to {now}"))
+    }
+
+    #[test]
+    fn overrides_stay_beneath_rules_until_all_paths_are_cleared() {
+        let object = &mut object();
+        object["spec"]["overrides"] = json!([{"from": "eu", "to": "us", "delay": "60ms"}]);
+        let path = ["eu", "us"];
+        assert_eq!(set(object, path, Some("+10ms")).unwrap(), "60ms to 70ms");
+        assert_eq!(set(object, path, None), Err(ErrorKind::Unsupported));
+        assert_eq!(set(object, ["*", "*"], None).unwrap(), "70ms to 40ms");
+        assert_eq!(object["spec"].get("overrides"), None);
+
+        assert_eq!(set(object, path, Some("+10ms")).unwrap(), "40ms to 50ms");
+        assert_eq!(set(object, path, None).unwrap(), "50ms to 40ms");
+    }
 }

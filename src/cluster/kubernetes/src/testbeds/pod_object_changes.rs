@@ -13,7 +13,6 @@ use super::pod_selection::{PodSelection, undelayable};
 use crate::{POD_DELAYS_PLURAL, RegionPod};
 use longhaul_core::topology::NodeName;
 use longhaul_network::intended::{Regions, RuleChange, Rules};
-use longhaul_testbed::port::testbed_lock::HELD_BY;
 use longhaul_testbed::port::{DelayExpiry, RuleEditOutcome, UnresolvedDelays, mismatch};
 use longhaul_testbed::refresh::RefreshOutcome;
 use longhaul_testbed::transaction::{BaseChange, MatrixRefresh, RuleEdit, commit};
@@ -55,9 +54,17 @@ impl PodSelection {
         &self,
         object: &PodDelaysObject,
         pods: &[RegionPod],
-        (change, regions): (&RuleChange, &Regions),
-        can_reject: bool,
+        change: &RuleChange,
+        regions: &Regions,
     ) -> Result<RuleEditOutcome, TestbedError> {
+        if change.selects_ports() {
+            let message = format!(
+                "{object} cannot have rules for ports; for --only, --except and --hang, clear it \
+                 and use `apply` without --for"
+            );
+            return Err(TestbedError::new(ErrorKind::Unsupported, message));
+        }
+
         let identity = pod_identity();
         let scope = PodDelaysStore::scope(&object.json, pods)?;
         let mut api = ClusterObject {
@@ -66,7 +73,7 @@ impl PodSelection {
             awaits_agents: true,
         };
         commit(
-            &mut PodDelaysStore::new(&mut api, pods, None, can_reject),
+            &mut PodDelaysStore::new(&mut api, pods, None).for_change(change),
             &RuleEdit::for_rules(&identity, scope, change, regions),
         )
     }
@@ -102,7 +109,7 @@ impl PodSelection {
                 awaits_agents: false,
             };
             commit(
-                &mut PodDelaysStore::new(&mut api, &pods, Some(object["spec"].clone()), true),
+                &mut PodDelaysStore::new(&mut api, &pods, Some(object["spec"].clone())),
                 &RuleEdit::for_base(&pod_identity(), scope.clone(), BaseChange::Refresh(&matrix)),
             )?
         } else {
@@ -116,11 +123,6 @@ impl PodSelection {
         };
 
         let unserved = self.unserved_pods(&PodDelaysObject::new(object))?;
-        // The agents apply the object when that command ends.
-        if let Some((_, why)) = unserved.iter().find(|(_, why)| why.contains(HELD_BY)) {
-            return Err(TestbedError::new(ErrorKind::Held, why.clone()));
-        }
-
         let mut outcome = RefreshOutcome::new(pod_identity(), &edit, scope);
         outcome.until = Some(until);
         outcome.miss(unserved);
@@ -128,7 +130,7 @@ impl PodSelection {
     }
 
     /// Waits for the agents, and returns the pods that lack the delays of `object`, each with the
-    /// reason.
+    /// reason. Fails if a command holds one of the pods.
     fn unserved_pods(
         &self,
         object: &PodDelaysObject,
@@ -136,6 +138,10 @@ impl PodSelection {
         let (object, selected) = self.poll_agents(object)?;
         let pods: Vec<&RegionPod> = selected.pods.iter().map(|(pod, _)| pod).collect();
         let pending = object.pending(&pods);
+        // The agents apply the object when that command ends.
+        if let Some(why) = pods.iter().find_map(|pod| object.conflict_on(&pod.node)) {
+            return Err(TestbedError::new(ErrorKind::Held, why));
+        }
 
         let with_problem = pods.iter().filter_map(|pod| {
             let problem = if pending.contains(pod.node.as_str()) {

@@ -182,7 +182,7 @@ impl DelayDeclaration for PodSelection {
         for (_, error) in undelayable(&selected.obstacles) {
             is_success = false;
             let error = error.to_string();
-            if lines.iter().all(|line| !line.text.ends_with(&error)) {
+            if !object.has_problem(&error) {
                 lines.push(Message::result(error));
             }
         }

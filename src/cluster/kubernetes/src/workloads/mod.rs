@@ -71,18 +71,7 @@ pub fn dated_delays(api: &dyn ApiClient) -> Result<Option<MeasuredDelays>, ApiEr
             has_service_rule(object, now),
         )
     };
-    let (stored, blind_spot) = match stored_delays(api, read) {
-        Ok(stored) => (stored, None),
-        // The roles of earlier releases lack this right.
-        Err(error @ ApiError::Forbidden(_)) => {
-            let why = format!(
-                "cannot tell whether the delays have changed since their measurement; apply the \
-                 manifests of this version: {error}"
-            );
-            (Vec::new(), Some(why))
-        }
-        Err(error) => return Err(error),
-    };
+    let stored = stored_delays(api, read)?;
 
     Ok(Some(MeasuredDelays {
         matrix,
@@ -90,7 +79,6 @@ pub fn dated_delays(api: &dyn ApiClient) -> Result<Option<MeasuredDelays>, ApiEr
         interval,
         changed_at: stored.iter().filter_map(|(change, _)| *change).max(),
         has_service_rule: stored.iter().any(|(_, has_rule)| *has_rule),
-        blind_spot,
     }))
 }
 

@@ -48,6 +48,11 @@ impl PathRule {
         self.0 == ends
     }
 
+    /// Returns `true` if the rule resets all paths to the applied state.
+    pub fn puts_back_all(&self) -> bool {
+        self.puts_back() && self.0.names().iter().all(|names| names == &["*"])
+    }
+
     /// Creates a rule that applies `changes` between two comma-separated lists of nodes, in one or
     /// both directions.
     pub fn new([from, to]: [&str; 2], both_ways: bool, changes: &PathChanges) -> Self {

@@ -352,7 +352,6 @@ impl<'a> NamespaceMonitor<'a> {
             )?;
         }
         found.notes.extend(traffic.notes);
-        found.notes.extend(measured.and_then(|own| own.blind_spot));
         measurements.checkpoints = checkpoints(&found, &snapshot);
         Ok(found)
     }

@@ -38,7 +38,7 @@ pub struct MetricSourceQueries {
     reporters: Vec<String>,
     /// The reporter that is a proxy in a pod of its own, between the caller and the callee.
     relay: Option<String>,
-    /// Accepted for the files of earlier releases. Replicas always count equally.
+    /// Ignored, but stored files of queries have it. Replicas always count equally.
     balanced: Option<bool>,
     /// Label values that denote an unknown peer.
     #[serde(default)]

@@ -1,12 +1,13 @@
 //! The pods on this node that one `PodDelays` object delays, and their start gates: sockets that
 //! are opened to let a waiting pod's containers start.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::net::UnixListener;
 use std::time::SystemTime;
 
 use longhaul_agent::{hold_request, pod_start_gate};
 use longhaul_shaping::{BackendChoice, Row};
+use longhaul_testbed::{ErrorKind, TestbedError};
 use tokio::task::JoinSet;
 
 use crate::cluster::delay_session::DelaySession;
@@ -25,6 +26,8 @@ pub(super) struct DelayedPods {
 #[derive(Debug, Default)]
 pub(super) struct ApplyOutcome {
     pub(super) failures: Vec<String>,
+    /// The failures that are due to another holder of a pod.
+    pub(super) conflicts: BTreeSet<String>,
     /// A message describing a pod that was found running without its delays, if any.
     pub(super) interruption: Option<String>,
 }
@@ -106,9 +109,13 @@ impl DelayedPods {
                 }
                 // The network of a terminating pod may already be gone.
                 Ok((pod, Err(_), ..)) if pod.is_ending => {}
-                Ok((pod, Err(error), ..)) => outcome
-                    .failures
-                    .push(format!("pod `{}`: {error:#}", pod.name)),
+                Ok((pod, Err(error), ..)) => {
+                    let failure = format!("pod `{}`: {error:#}", pod.name);
+                    if error.downcast_ref().map(TestbedError::kind) == Some(ErrorKind::Held) {
+                        outcome.conflicts.insert(failure.clone());
+                    }
+                    outcome.failures.push(failure);
+                }
                 Err(error) => outcome.failures.push(error.to_string()),
             }
         }

@@ -296,6 +296,7 @@ impl PodDelaysReconciler {
             .chain(&snapshot.refusals)
             .cloned();
         let mut state = self.state(problems.chain(outcome.failures).collect());
+        state.conflict = outcome.conflicts.first().cloned();
         if is_applied {
             state.peers = peers(self.generation, pods);
             state.starting = starting(pods);

@@ -57,9 +57,8 @@ struct WatchCache {
     listed: BTreeMap<String, Value>,
 }
 
-/// A watch event with the index of the [`WatchCache`] that it belongs to. The event is `None` if
-/// the watch failed.
-type StoreEvent = (usize, Option<Event<(String, Value)>>);
+/// A watch event with the index of the [`WatchCache`] that it belongs to.
+type StoreEvent = (usize, Event<(String, Value)>);
 
 pub(super) struct SelectionWatcher {
     changes: SelectAll<BoxStream<'static, StoreEvent>>,
@@ -143,7 +142,7 @@ impl SelectionWatcher {
             known: None,
             listed: BTreeMap::new(),
         });
-        let changes = events.default_backoff().map(move |event| {
+        let changes = events.default_backoff().filter_map(move |event| {
             let event = event
                 .inspect_err(
                     |error| tracing::warn!(%error, ?kind, "cannot watch Kubernetes objects"),
@@ -156,7 +155,7 @@ impl SelectionWatcher {
                     Event::InitApply(object) => Event::InitApply(kind.entry(&object)),
                     Event::InitDone => Event::InitDone,
                 });
-            (index, event)
+            std::future::ready(event.map(|event| (index, event)))
         });
         self.changes.push(changes.boxed());
     }
@@ -241,36 +240,27 @@ impl SelectionWatcher {
 
 impl WatchCache {
     /// Applies a watch event. Returns `true` if the stored objects have changed.
-    fn apply(&mut self, event: Option<Event<(String, Value)>>) -> bool {
+    fn apply(&mut self, event: Event<(String, Value)>) -> bool {
         match event {
-            Some(Event::Apply((name, object))) => {
+            Event::Apply((name, object)) => {
                 self.known
                     .get_or_insert_default()
                     .insert(name, object.clone())
                     != Some(object)
             }
-            Some(Event::Delete((name, _))) => {
-                self.known.get_or_insert_default().remove(&name).is_some()
-            }
-            Some(Event::Init) => {
+            Event::Delete((name, _)) => self.known.get_or_insert_default().remove(&name).is_some(),
+            Event::Init => {
                 self.listed.clear();
                 false
             }
-            Some(Event::InitApply((name, object))) => {
+            Event::InitApply((name, object)) => {
                 self.listed.insert(name, object);
                 false
             }
-            Some(Event::InitDone) => {
+            Event::InitDone => {
                 self.known = Some(std::mem::take(&mut self.listed));
                 true
             }
-            // The service account of an earlier release may only watch pods. Delay the pods even
-            // without the other objects.
-            None if self.kind != WatchedKind::Pod && self.known.is_none() => {
-                self.known = Some(BTreeMap::new());
-                true
-            }
-            None => false,
         }
     }
 }

@@ -37,22 +37,10 @@ pub(super) struct AddOnSettings {
 impl AddOnSettings {
     /// Reads the settings of an add-on. Returns `None` if it is not installed.
     pub(super) async fn read(client: &Client, name: &str) -> kube::Result<Option<Self>> {
-        // Earlier releases keep the add-ons in the refresh controller's namespace.
+        // The field `namespace` of kustomize moves the add-ons with the controller.
         for namespace in [ADDON_NAMESPACE, client.default_namespace()] {
-            let found = match Api::<ConfigMap>::namespaced(client.clone(), namespace)
-                .get_opt(name)
-                .await
-            {
-                // The service account of an earlier release may lack permission to read other
-                // namespaces.
-                Err(kube::Error::Api(status))
-                    if status.is_forbidden() && namespace == ADDON_NAMESPACE =>
-                {
-                    None
-                }
-                found => found?,
-            };
-            if let Some(found) = found {
+            let config_maps = Api::<ConfigMap>::namespaced(client.clone(), namespace);
+            if let Some(found) = config_maps.get_opt(name).await? {
                 let origin = format!("{namespace}/{name}");
                 return Ok(Some(Self {
                     origin,
@@ -135,8 +123,8 @@ pub(super) async fn write_topology(
         return Ok(());
     }
     let mut changes = json!({ "spec": spec });
-    if !has_owner && let Some(owner) = owner(client).await {
-        changes["metadata"] = json!({ "ownerReferences": [owner] });
+    if !has_owner {
+        changes["metadata"] = json!({ "ownerReferences": [owner(client).await?] });
     }
     if known.is_some() {
         let params = PatchParams::default();
@@ -159,17 +147,16 @@ pub(super) async fn write_topology(
     Ok(())
 }
 
-/// Returns an owner reference to the add-on's `ClusterRole`, or `None` if the role cannot be read,
-/// as with the manifests of earlier releases.
-async fn owner(client: &Client) -> Option<Value> {
-    let role = Api::<ClusterRole>::all(client.clone())
-        .get_metadata(TOPOLOGY)
-        .await
-        .ok()?;
-    let uid = role.uid()?;
-    Some(
-        json!({ "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "name": TOPOLOGY, "uid": uid }),
-    )
+/// Returns an owner reference to the add-on's `ClusterRole`.
+async fn owner(client: &Client) -> kube::Result<Value> {
+    let roles = Api::<ClusterRole>::all(client.clone());
+    let role = roles.get_metadata(TOPOLOGY).await?;
+    Ok(json!({
+        "apiVersion": "rbac.authorization.k8s.io/v1",
+        "kind": "ClusterRole",
+        "name": TOPOLOGY,
+        "uid": role.uid(),
+    }))
 }
 
 /// Turns a 404 into a helpful error. The server uses that code both for an unknown kind and for a

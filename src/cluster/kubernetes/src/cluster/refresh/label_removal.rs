@@ -62,7 +62,7 @@ where
     let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
     watcher(api, config)
         .default_backoff()
-        // The service account of an earlier release may lack permission to watch these objects.
+        // The role names the namespace `longhaul`, even if kustomize has moved the controller.
         .take_while(|event| std::future::ready(!event.as_ref().is_err_and(is_forbidden)))
         .filter_map(|event| std::future::ready(event.ok().filter(is_removal).map(|_| ())))
 }

@@ -316,8 +316,7 @@ impl OutputPublisher {
         settings.reject_unknown_keys(&["pairs"])
     }
 
-    /// Sets or removes the annotation that makes Prometheus scrape the metrics. The manifests of
-    /// earlier releases set it statically and do not grant permission to change it.
+    /// Sets or removes the annotation that makes Prometheus scrape the metrics.
     async fn annotate_for_scraping(&mut self, is_scraped: bool) {
         if self.is_scraped == Some(is_scraped) {
             return;
@@ -332,7 +331,7 @@ impl OutputPublisher {
             .await
         {
             Ok(_) => self.is_scraped = Some(is_scraped),
-            Err(error) => tracing::debug!(%error, "cannot update the Prometheus scrape annotation"),
+            Err(error) => tracing::warn!(%error, "cannot update the Prometheus scrape annotation"),
         }
     }
 

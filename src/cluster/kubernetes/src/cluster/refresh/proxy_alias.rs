@@ -15,11 +15,7 @@ const REFRESH: &str = "longhaul-refresh";
 /// uninstalled. A Service that the refresh controller did not create is left alone.
 pub(super) async fn keep_alias(client: &Client) -> anyhow::Result<()> {
     let own: Api<Service> = Api::default_namespaced(client.clone());
-    let alias = match own.get_opt(PROXY).await {
-        // The service account is from an earlier release, whose proxies are in this namespace.
-        Err(kube::Error::Api(status)) if status.is_forbidden() => return Ok(()),
-        alias => alias?,
-    };
+    let alias = own.get_opt(PROXY).await?;
     let namespace = format!("{}-proxy", client.default_namespace());
     let proxies = Api::<Service>::namespaced(client.clone(), &namespace)
         .get_opt(PROXY)

@@ -64,15 +64,7 @@ pub(super) async fn undelayed_nodes(
 /// Returns the tolerations of the testbed's agents, in whichever namespace they are installed.
 async fn agent_tolerations(client: &Client) -> anyhow::Result<Vec<Toleration>> {
     let by_name = ListParams::default().fields(&format!("metadata.name={TESTBED}"));
-    let sets = match Api::<DaemonSet>::all(client.clone()).list(&by_name).await {
-        Err(kube::Error::Api(status)) if status.code == 403 => {
-            tracing::warn!(
-                "tainted nodes raise no alert; install the manifest set `metrics` again"
-            );
-            return Ok(Vec::new());
-        }
-        sets => sets?,
-    };
+    let sets = Api::<DaemonSet>::all(client.clone()).list(&by_name).await?;
 
     let tolerations: Vec<_> = sets
         .into_iter()

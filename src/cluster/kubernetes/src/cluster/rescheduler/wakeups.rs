@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use longhaul_rescheduler::api::{ChangeNotifier, POD_MOVES, RESCHEDULERS, StreamingApi};
 
-/// Polling interval for objects that cannot be watched.
-const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// Pause before a watch that has ended starts again.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Longest sleep of a loop without work.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(300);
 
@@ -77,11 +77,10 @@ impl WakeupRegistry {
         let controller = &self.0[namespace].controller;
         let mut notifier = ChangeNotifier::new(RESCHEDULERS.path(Some(namespace)));
         loop {
-            // The role of release 0.3.0 may only get the object, so the controller has to look.
-            if notifier.run(api, &|_| controller.raise()).is_err() {
-                controller.raise();
+            if let Err(error) = notifier.run(api, &|_| controller.raise()) {
+                tracing::debug!(%error, namespace, "cannot list the Rescheduler objects");
             }
-            sleep(POLL_INTERVAL);
+            sleep(RETRY_INTERVAL);
         }
     }
 
@@ -96,7 +95,7 @@ impl WakeupRegistry {
             if let Err(error) = result {
                 tracing::debug!(%error, namespace, "cannot list the PodMove objects");
             }
-            sleep(POLL_INTERVAL);
+            sleep(RETRY_INTERVAL);
         }
     }
 }

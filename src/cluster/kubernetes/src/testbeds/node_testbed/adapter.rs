@@ -17,7 +17,6 @@ use crate::testbeds::{
     NODE_DELAYS_TOKEN, NewNodeTracker, NodeMap, UndelayedNode, pod_delays_objects,
 };
 use longhaul_agent::protocol::ReplayRequest;
-use longhaul_agent_client::HostTestbed;
 use longhaul_core::message::{Message, results};
 use longhaul_core::topology::Node;
 use longhaul_network::intended::{IntendedNetwork, NameScope, Regions, RuleChange, Rules};
@@ -30,9 +29,6 @@ use longhaul_testbed::port::{
 use longhaul_testbed::transaction::{AgentStore, BaseChange, MatrixRefresh, RuleEdit, commit};
 use longhaul_testbed::{Testbed, TestbedError};
 
-/// The protocol version of the first agents that read `spec.timeline`.
-const TIMELINES: u32 = 11;
-
 pub(super) struct NodeTestbedAdapter {
     selection: NodeSelection,
     nodes: Vec<TestbedNode>,
@@ -40,9 +36,6 @@ pub(super) struct NodeTestbedAdapter {
     protected: Vec<ProtocolPorts>,
     new_nodes: NewNodeTracker,
     lookup: NodeLookup,
-    /// A node whose agent cannot read timelines.
-    outdated: Option<String>,
-    needs_earlier_form: bool,
 }
 
 impl NodeTestbedAdapter {
@@ -66,21 +59,13 @@ impl NodeTestbedAdapter {
             .collect()
     }
 
-    pub(super) fn new(
-        selection: NodeSelection,
-        nodes: Vec<TestbedNode>,
-        hosts: &HostTestbed,
-    ) -> Self {
+    pub(super) fn new(selection: NodeSelection, nodes: Vec<TestbedNode>) -> Self {
         Self {
             protected: if selection.no_protect {
                 Vec::new()
             } else {
                 vital(&selection.kubectl)
             },
-            outdated: (0..nodes.len())
-                .find(|node| !hosts.speaks(*node, TIMELINES) && !hosts.is_lost(*node))
-                .map(|node| nodes[node].name.clone()),
-            needs_earlier_form: hosts.needs_earlier_form(),
             selection,
             nodes,
             new_nodes: NewNodeTracker::default(),
@@ -89,10 +74,7 @@ impl NodeTestbedAdapter {
     }
 
     fn objects(&self) -> NodeDelaysClient<'_> {
-        NodeDelaysClient {
-            needs_earlier_form: self.needs_earlier_form,
-            ..self.selection.objects_of(&self.nodes)
-        }
+        self.selection.objects_of(&self.nodes)
     }
 
     fn read_status(&self, selection: &NodeSelection) -> Result<AdapterStatus, TestbedError> {
@@ -360,14 +342,11 @@ impl TestbedAdapter for NodeTestbedAdapter {
             selector: self.objects().selector.map(str::to_owned),
             nodes: self.nodes.clone(),
             ends: nodes.to_vec(),
-            needs_earlier_form: self.needs_earlier_form,
         };
-        Ok(
-            match store.obstacle(&timelines(), self.outdated.as_deref())? {
-                Some(why) => ReplayStorage::Unavailable(why),
-                None => ReplayStorage::Objects(Box::new(store)),
-            },
-        )
+        Ok(match store.obstacle(&timelines()) {
+            Some(why) => ReplayStorage::Unavailable(why),
+            None => ReplayStorage::Objects(Box::new(store)),
+        })
     }
 
     fn tracker(&mut self) -> Option<&mut dyn NodeTracker> {

@@ -113,7 +113,7 @@ impl NodeDelaysClient<'_> {
             connected,
             ineffective: BTreeMap::new(),
         };
-        let store = &mut NodeDelaysStore::new(&mut api, nodes, templates, self.needs_earlier_form);
+        let store = &mut NodeDelaysStore::new(&mut api, nodes, templates);
         let mut outcome = commit(store, edit)?;
 
         if matches!(edit.base, BaseChange::Refresh(_)) {

@@ -2,12 +2,11 @@
 
 use std::io::Write;
 
-use super::super::node_delays_client::{NodeDelaysClient, row_specs};
+use super::super::node_delays_client::row_specs;
 use super::super::target_ports::{all_port_mappings, missed_services};
 use super::super::{pod_cleanup, pod_delays_objects};
 use super::{NodeSelection, hosts, without_testbed};
 use crate::DELAYS_KIND;
-use longhaul_agent_client::needs_earlier_form;
 use longhaul_core::message::{Message, results};
 use longhaul_core::topology::NodeName;
 use longhaul_network::intended::{IntendedNetwork, LookupNode};
@@ -100,17 +99,14 @@ impl ClusterSelection for NodeSelection {
             // A closed standard error is not a reason to fail.
             let _ = writeln!(longhaul_core::terminal::errors(), "warning: {warning}");
         }
-        let mut testbed = self.connect_nodes(nodes.clone())?;
-        let client = NodeDelaysClient {
-            needs_earlier_form: needs_earlier_form(testbed.testbed()),
-            ..self.objects_of(&nodes)
-        };
+        let testbed = self.connect_nodes(nodes.clone())?;
         let intended = testbed.fit(delays.table.clone(), &delays.place)?;
         let rows = intended
             .to_rows(testbed.nodes())
             .into_iter()
             .zip(delays.backends.choices(&testbed.scope(), &intended)?);
-        Ok(client.list(row_specs(testbed.nodes(), rows), expiry))
+        let specs = row_specs(testbed.nodes(), rows);
+        Ok(self.objects_of(&nodes).list(specs, expiry))
     }
 
     fn activity(&self) -> Vec<String> {

@@ -340,9 +340,7 @@ impl Rules {
             }
             RuleChange::Set(rule) => {
                 let paths = self.set(rule, ports, until, scope, regions, base)?;
-                let is_reset =
-                    rule.puts_back() && rule.0.names().iter().all(|names| names == &["*"]);
-                if let Some(topology) = topology.filter(|_| is_reset) {
+                if let Some(topology) = topology.filter(|_| rule.puts_back_all()) {
                     self.links.reset(topology);
                 }
                 paths

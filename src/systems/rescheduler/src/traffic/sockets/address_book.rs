@@ -122,7 +122,7 @@ impl<'a> AddressBook<'a> {
         }
         Some(match self.nodes.get(&flow.server) {
             Some(node) => TrafficEndpoint::Node((*node).to_owned()),
-            None => TrafficEndpoint::Outside(SocketAddr::new(flow.server, flow.port?).to_string()),
+            None => TrafficEndpoint::Outside(SocketAddr::new(flow.server, flow.port).to_string()),
         })
     }
 }

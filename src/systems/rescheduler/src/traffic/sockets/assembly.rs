@@ -29,20 +29,13 @@ pub(super) fn assemble(
         .min()
         .unwrap_or(requested);
     let mut traffic = TrafficGraph::new(SOURCE, Duration::from_secs(window.as_secs().max(1)));
-    match own.map(|report| report.quiet_milliseconds).min().flatten() {
-        None => traffic.notes.push(
-            "some traffic agents are too old to see outside servers or to leave out probes; \
-             upgrade them: longhaul manifests traffic | kubectl apply -f -"
-                .to_owned(),
-        ),
-        Some(quiet_ms) if is_probed(book, reports) => {
-            traffic.quiet_share = Some(quiet_ms as f64 / traffic.window.as_millis() as f64);
-            if quiet_ms < MIN_QUIET_MS {
-                traffic
-                    .mark_incomplete("probes ran for nearly all of the window; use a longer one");
-            }
+    if let Some(quiet_ms) = own.map(|report| report.quiet_milliseconds).min()
+        && is_probed(book, reports)
+    {
+        traffic.quiet_share = Some(quiet_ms as f64 / traffic.window.as_millis() as f64);
+        if quiet_ms < MIN_QUIET_MS {
+            traffic.mark_incomplete("probes ran for nearly all of the window; use a longer one");
         }
-        Some(_) => {}
     }
     for (node, report) in reports {
         add_report(&mut traffic, book, node, report);
@@ -91,7 +84,7 @@ fn add_report(
         ));
     }
     let window = traffic.window;
-    let quiet = traffic.quiet_share.and(report.quiet_milliseconds);
+    let quiet = traffic.quiet_share.and(Some(report.quiet_milliseconds));
     let counted = quiet.map_or(report.window(), |ms| {
         Duration::from_millis(ms.max(MIN_QUIET_MS))
     });
@@ -111,8 +104,7 @@ fn add_report(
         .iter()
         .map(|flow| (flow, book.unobserved_server(flow)));
     for (flow, to) in accepted.chain(outgoing) {
-        // Older agents report the connections from a pod to its own sidecar.
-        let Some(to) = to.filter(|_| !flow.server.is_loopback()) else {
+        let Some(to) = to else {
             continue;
         };
         if let TrafficEndpoint::Outside(_) = to {
@@ -246,10 +238,9 @@ mod tests {
     }
 
     #[test]
-    fn records_pairs_and_omits_sidecars_and_probes_from_unlisted_addresses() {
+    fn records_pairs_and_omits_probes_from_unlisted_addresses() {
         let flows = [
             (FRONT, CART),
-            (FRONT, "127.0.0.1"),
             ("10.0.0.177", CART),
             ("10.0.0.177", AGENT),
             ("10.0.0.99", FRONT),

@@ -41,7 +41,7 @@ pub(super) fn excess(flow: &FlowTotals, snapshot: &ClusterSnapshot, server: Opti
 }
 
 /// Returns whether a pod's port serves HTTP/2, if its Services agree on a known protocol.
-fn declares_http2(snapshot: &ClusterSnapshot, pod: &Pod, number: Option<u16>) -> Option<bool> {
+fn declares_http2(snapshot: &ClusterSnapshot, pod: &Pod, number: u16) -> Option<bool> {
     if pod.metadata.namespace != snapshot.namespace {
         return None;
     }
@@ -49,9 +49,9 @@ fn declares_http2(snapshot: &ClusterSnapshot, pod: &Pod, number: Option<u16>) ->
         .filter(|service| service.selects(&pod.metadata.labels))
         .flat_map(|service| &service.spec.ports)
         .collect();
-    // Older agents report no port, and a sidecar accepts connections on a port of its own.
-    if number.is_some() && ports.iter().any(|port| port.target() == number) {
-        ports.retain(|port| port.target() == number);
+    // A sidecar accepts connections on a port of its own.
+    if ports.iter().any(|port| port.target() == Some(number)) {
+        ports.retain(|port| port.target() == Some(number));
     }
     let mut declared = ports.iter().map(|port| {
         let protocol = port.app_protocol.as_deref().unwrap_or(&port.name);
@@ -80,28 +80,18 @@ mod tests {
         let service = json!({"spec": {"selector": {"app": "front"}, "ports": ports}});
         snapshot.services.push(object(service, &json!({})));
         for (case, port, [request, response, calls, connections], truth) in [
-            ("grpc-go", None, [99_190, 97_740, 3_398, 0], 1_200),
+            ("grpc-go", 15_006, [99_190, 97_740, 3_398, 0], 1_200),
             (
                 "grpc-go, in pairs",
-                None,
+                15_006,
                 [201_284, 197_760, 3_507, 0],
                 2_400,
             ),
-            ("grpcio", None, [8_600, 8_700, 73, 1], 50),
-            (
-                "large gRPC messages",
-                Some(9090),
-                [90_000, 400_000, 300, 0],
-                100,
-            ),
-            ("HTTP pool", None, [113_992, 861_359, 1_201, 2], 1_201),
-            ("short connections", None, [2_169, 1_906, 20, 20], 20),
-            (
-                "small HTTP messages",
-                Some(80),
-                [3_500, 11_800, 100, 0],
-                100,
-            ),
+            ("grpcio", 15_006, [8_600, 8_700, 73, 1], 50),
+            ("large gRPC messages", 9090, [90_000, 400_000, 300, 0], 100),
+            ("HTTP pool", 15_006, [113_992, 861_359, 1_201, 2], 1_201),
+            ("short connections", 15_006, [2_169, 1_906, 20, 20], 20),
+            ("small HTTP messages", 80, [3_500, 11_800, 100, 0], 100),
         ] {
             let flow = json!({
                 "server": "10.0.0.1", "caller": "10.0.0.2", "port": port, "uncertainCalls": 0,

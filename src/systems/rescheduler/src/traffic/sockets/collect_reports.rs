@@ -122,7 +122,7 @@ fn fetch(
     if report.format != formats::SOCKETS {
         return Err(AgentError::Format(report.format));
     }
-    let Some(namespace) = probed.filter(|_| report.quiet_milliseconds.is_some()) else {
+    let Some(namespace) = probed else {
         return Ok(report);
     };
     report.probed.push(namespace.to_owned());

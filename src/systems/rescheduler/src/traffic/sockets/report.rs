@@ -22,7 +22,7 @@ pub(super) struct TrafficTotals {
     pub(super) connections: u64,
     #[serde(default)]
     pub(super) samples: CallSamples,
-    /// The distribution of `samples.response_ms`. Agents up to release 0.5 do not report it.
+    /// The distribution of `samples.response_ms`.
     #[serde(default, skip_serializing_if = "TimeHistogram::is_empty")]
     pub(super) times: TimeHistogram,
 }
@@ -62,8 +62,8 @@ impl TrafficTotals {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct FlowTotals {
     pub(super) server: IpAddr,
-    /// The server's port. Agents of release 0.3 do not report it.
-    pub(super) port: Option<u16>,
+    /// The server's port.
+    pub(super) port: u16,
     pub(super) caller: IpAddr,
     #[serde(flatten)]
     pub(super) amounts: TrafficTotals,
@@ -85,9 +85,8 @@ pub(super) struct TrafficReport {
     pub(super) gaps: u64,
     /// The connections that the node's pods accepted.
     pub(super) flows: Vec<FlowTotals>,
-    /// The part of the period in quiet slots. Agents before release 0.5 report neither this nor the
-    /// following fields.
-    pub(super) quiet_milliseconds: Option<u64>,
+    /// The part of the period in quiet slots.
+    pub(super) quiet_milliseconds: u64,
     /// The connections that the node's pods opened.
     #[serde(default)]
     pub(super) outgoing: Vec<FlowTotals>,
@@ -108,9 +107,6 @@ impl TrafficReport {
 /// The response to `/slots`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct SlotReport {
-    /// The time on the agent's node.
+    /// The time on the agent's node, which decides the slots.
     pub(super) clock: Timestamp,
-    /// The calls per second that each address received, by the number of the slot. Only release
-    /// 0.5 reads them.
-    pub(super) slots: BTreeMap<u64, BTreeMap<IpAddr, f64>>,
 }

@@ -201,14 +201,11 @@ impl TrafficAgent {
         Ok(tick.min(self.history.slot().end().since(self.now().wall)))
     }
 
-    /// Notes that a namespace is being probed, and returns the calls in each slot, as JSON.
-    pub fn report_slots(&mut self, window: Span, namespace: &str) -> io::Result<String> {
+    /// Notes that a namespace is being probed, and returns the clock of the slots, as JSON.
+    pub fn report_slots(&mut self, namespace: &str) -> io::Result<String> {
         let now = self.now();
         self.history.mark_probed(namespace, now.elapsed);
-        Ok(serde_json::to_string(&SlotReport {
-            clock: now.wall,
-            slots: self.history.slots(now.elapsed, window),
-        })?)
+        Ok(serde_json::to_string(&SlotReport { clock: now.wall })?)
     }
 
     /// Returns the traffic of the window that ends now, as JSON.

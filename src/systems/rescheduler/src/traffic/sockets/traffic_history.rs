@@ -152,8 +152,6 @@ struct TrafficInterval {
     length: Span,
     /// True if no probe can have been sent in the interval.
     is_quiet: bool,
-    /// The slot, if the interval covers exactly one.
-    slot: Option<Slot>,
     flows: Vec<(FlowKey, TrafficTotals)>,
     gaps: u64,
 }
@@ -219,7 +217,6 @@ impl TrafficHistory {
             end: now.elapsed,
             length: now.elapsed.since(self.start.elapsed),
             is_quiet: is_in_time && slot.is_quiet(),
-            slot: (is_in_time && self.start.wall <= slot.start() + GUARD).then_some(slot),
             flows: compact(&Vec::from_iter(self.open.totals.clone())),
             gaps: self.open.gaps,
         }
@@ -292,7 +289,7 @@ impl TrafficHistory {
                 }
             }
         }
-        report.quiet_milliseconds = quiet_time.as_millis().try_into().ok();
+        report.quiet_milliseconds = quiet_time.as_millis().try_into().unwrap_or(u64::MAX);
         for (key, [totals, quiet]) in totals {
             let flows = if key.is_outgoing {
                 &mut report.outgoing
@@ -301,7 +298,7 @@ impl TrafficHistory {
             };
             flows.push(FlowTotals {
                 server: key.server.ip(),
-                port: Some(key.server.port()),
+                port: key.server.port(),
                 caller: key.caller,
                 amounts: totals,
                 quiet,
@@ -313,24 +310,6 @@ impl TrafficHistory {
             .filter(|(_, at)| now.since(**at) < window + PROBED_FOR);
         report.probed = probed.map(|(name, _)| name.clone()).collect();
         report
-    }
-
-    /// Returns the calls per second that each address received in the recent slots of a window.
-    pub(super) fn slots(&self, now: Moment, window: Span) -> BTreeMap<u64, BTreeMap<IpAddr, f64>> {
-        let inside = self
-            .recent
-            .iter()
-            .filter(|interval| now.since(interval.start) <= window);
-        inside
-            .filter_map(|interval| {
-                let seconds = interval.length.as_duration().as_secs_f64();
-                let mut rates = BTreeMap::new();
-                for (key, totals) in interval.flows.iter().filter(|(key, _)| !key.is_outgoing) {
-                    *rates.entry(key.server.ip()).or_default() += totals.calls as f64 / seconds;
-                }
-                Some((interval.slot?.0, rates))
-            })
-            .collect()
     }
 }
 
@@ -382,7 +361,7 @@ mod tests {
                 panic!("{report:?}")
             };
             assert_eq!(users.amounts.calls, covered * 10);
-            assert_eq!(Some(users.quiet.calls * 100), report.quiet_milliseconds);
+            assert_eq!(users.quiet.calls * 100, report.quiet_milliseconds);
             assert!(users.quiet.calls > covered * 5 && probes.quiet.calls == 0);
         }
         assert!(history.merged.len() + history.recent.len() < 130);
@@ -448,14 +427,5 @@ mod tests {
             flows.iter().map(|flow| flow.amounts.calls).sum::<u64>(),
             2_001
         );
-    }
-
-    #[test]
-    fn reads_report_of_release_0_3() {
-        let text = longhaul_harness::fixtures::text("0.3.0", "traffic/agent-flows.json");
-        let report: TrafficReport = longhaul_core::json::from_str(&text).unwrap();
-        assert_eq!(report.format, longhaul_core::formats::SOCKETS);
-        assert_eq!(report.window(), Duration::from_millis(6_032));
-        assert_eq!(report.flows[0].amounts.calls, 1_000);
     }
 }
