@@ -58,6 +58,8 @@ mod schema_tests;
 mod serde_units;
 mod service_ports;
 mod spec_parsing;
+#[cfg(test)]
+mod stored_objects_tests;
 pub mod testbeds;
 pub mod workloads;
 #[cfg(feature = "cluster")]
