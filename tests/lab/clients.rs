@@ -34,7 +34,7 @@ cp /bin/true tree/bin/longhaul
 "$0/../dist/wheel" tree "$(uname -m)" .
 pip install --no-deps --target release ./*.whl
 diff -r -x __pycache__ site/pytest_longhaul release/pytest_longhaul
-find='from pytest_longhaul.command import find_program; print(find_program())'
+find='from pytest_longhaul.command import _locate_program; print(_locate_program())'
 cmp /bin/true "$(LONGHAUL= PYTHONPATH=release /usr/bin/python3 -c "$find")"
 "#;
 

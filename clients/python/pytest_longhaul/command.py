@@ -5,6 +5,7 @@ import functools
 import importlib.metadata
 import json
 import os
+import re
 import shutil
 import socket
 import subprocess
@@ -12,6 +13,9 @@ import sys
 import tempfile
 from pathlib import Path
 from typing import Any
+
+RELEASE = "0.9"
+"""The release of longhaul whose commands this plugin sends. Its patch versions work too."""
 
 JOB_SOCKET = Path("/run/longhaul.sock")
 """The path at which a container mounts the socket of `longhaul ci`."""
@@ -38,6 +42,25 @@ def is_supported() -> bool:
 
 
 def find_program() -> str:
+    """Returns the path of the program, which must be of the same release as this plugin."""
+    program = _locate_program()
+    _check_release(program)
+    return program
+
+
+@functools.cache
+def _check_release(program: str) -> None:
+    printed = subprocess.run([program, "--version"], capture_output=True, text=True).stdout
+    if not (version := re.match(r"\S+ ((\d+\.\d+)\.\S+)", printed)):
+        raise LonghaulError(f"{program} prints no version of longhaul; set LONGHAUL to its path")
+    if version[2] != RELEASE:
+        raise LonghaulError(
+            f"pytest-longhaul is for longhaul {RELEASE}, but {program} is {version[1]}; install "
+            "both from the same release, or set LONGHAUL to the path of a matching program"
+        )
+
+
+def _locate_program() -> str:
     if not is_supported():
         raise LonghaulError(
             "longhaul needs Linux; to skip these tests here, use --longhaul-skip-unsupported"

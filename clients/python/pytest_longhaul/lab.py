@@ -107,7 +107,7 @@ class Lab:
         """Returns a port of 127.0.0.1 that leads to `port` of `node`, by the path from `source`."""
         key = (source, node, port)
         if key not in self._ports:
-            argv = ["lab", "forward", f"--from={source}", f"0:{node}:{port}", "--json"]
+            argv = ["lab", "forward", f"--client={source}", f"0:{node}:{port}", "--json"]
             forwarder = Server([self._program, *argv], self._env)
             try:
                 self._ports[key] = forwarder.read()["ports"][0]["port"]

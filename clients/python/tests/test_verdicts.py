@@ -221,3 +221,16 @@ def test_note_of_a_parallel_worker_is_shown(pytester):
     """)
     result = pytester.runpytest_subprocess("-n1", timeout=120)
     result.stdout.fnmatch_lines(["longhaul: note: a Unix socket"])
+
+
+@pytest.mark.parametrize("version", ["0.8.0 (4b5af88d3c11)", "0.90.0"])
+def test_program_of_another_release_is_named(suite, monkeypatch, version):
+    program = suite.makefile("", longhaul=f"#!/bin/sh\necho 'longhaul {version}'")
+    program.chmod(0o755)
+    monkeypatch.setenv("LONGHAUL", str(program))
+    suite.makepyfile("def test_anything(lab): pass")
+
+    result = suite.runpytest_subprocess()
+
+    result.assert_outcomes(errors=1)
+    result.stdout.fnmatch_lines([f"*is for longhaul *, but {program} is {version.split()[0]}; *"])
