@@ -39,7 +39,7 @@ fn example_adds_three_policies() {
         let (option, name) = file.split_once(' ').unwrap();
         format!("--{option}=placements/social-network/{name}")
     });
-    let mut args = vec!["place", "--delays=matrices/trade.csv", "--policy=outward"];
+    let mut args = vec!["place", "--matrix=matrices/trade.csv", "--policy=outward"];
     args.extend(files.iter().map(String::as_str));
     let placed = printed(&example(&args));
     assert!(placed.contains("outward"), "{placed}");

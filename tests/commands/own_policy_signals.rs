@@ -15,7 +15,7 @@ const PROGRAM: &str = "setsid sleep 1000 & echo $! > \"$0.new\"; mv \"$0.new\" \
 fn signal_stops_descendants_of_policy_program() {
     let place = [
         "place",
-        "--delays=matrices/trade.csv",
+        "--matrix=matrices/trade.csv",
         "--traffic=placements/social-network/edges.csv",
         "--nodes=placements/social-network/nodes.yaml",
         "--services=placements/social-network/services.yaml",

@@ -15,10 +15,10 @@ fn example(file: &str) -> PathBuf {
 fn place(overrides: &[(&str, &Path)], args: &[&str]) -> Output {
     let defaults = [
         ("--traffic", example("edges.csv")),
-        ("--delays", shipped("matrices/trade.csv")),
-        ("--nodes", example("nodes.yaml")),
+        ("--matrix", shipped("matrices/trade.csv")),
+        ("--capacities", example("nodes.yaml")),
         ("--services", example("services.yaml")),
-        ("--from", example("current.yaml")),
+        ("--current", example("current.yaml")),
     ];
     let mut command = Command::new(env!("CARGO_BIN_EXE_longhaul"));
     command.arg("place");
@@ -88,7 +88,7 @@ fn example_placement_can_be_read_back() {
             .contains("nginx-thrift")
     );
     // Starting from the result, no further move reduces the cost.
-    let again = text(&place(&[("--from", &file)], &[]));
+    let again = text(&place(&[("--current", &file)], &[]));
     assert!(again.contains("No moves are recommended."), "{again}");
 }
 

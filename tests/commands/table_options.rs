@@ -5,7 +5,7 @@ use crate::refusals::run;
 use crate::workbooks::{sheet, workbook};
 
 const MATRIX: &str = "# kind: one-way\n,a,b\na,0,40\nb,30,0\n";
-const PLACE: &str = "place -n nodes.yaml -s services.yaml";
+const PLACE: &str = "place -N nodes.yaml -s services.yaml";
 
 /// Runs a command in a directory with a sample of every input format, and returns its exit code and
 /// output.
@@ -77,7 +77,7 @@ fn options_without_effect_are_refused() {
         ("matrix generate table net.csv --sheet a", no_workbook),
         ("matrix diff net.csv net.csv --sheet a", no_workbook),
         ("replay net.csv net.csv --every 1s --dry-run --sheet a", no_workbook),
-        ("place -n book.xlsx -s services.yaml -d net.csv -t traffic.xlsx", "the file is a workbook"),
+        ("place -N book.xlsx -s services.yaml -m net.csv -t traffic.xlsx", "the file is a workbook"),
     ] {
         let (code, output) = longhaul(command);
         assert_eq!(code, Some(2), "{command}: {output}");

@@ -19,7 +19,7 @@ delayed='time=(8|9|1[0-9])[0-9]\.'
 
 # The override file counts, health checks are awaited, and the test learns the project's name. The
 # very first packet of each new container is delayed.
-ci 0 --project job42 --timeout 3m --out results -- bash -ec '
+ci 0 --project job42 --timeout 3m --output results -- bash -ec '
     docker-compose exec -T db /bin/busybox test -e /tmp/ready
     docker-compose run --rm tests
     docker-compose run --rm sidecar

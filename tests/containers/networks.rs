@@ -52,7 +52,7 @@ fn is_untouched(engine: &Engine) -> bool {
 fn each_network_is_delayed_and_verified() {
     in_own_namespaces(|| {
         let engine = shop();
-        let output = run(&engine, "verify -v net.csv --out proof", 0);
+        let output = run(&engine, "verify -v net.csv --output proof", 0);
         assert!(output.contains("all 4 paths are "), "{output}");
         assert!(
             output.contains("2 paths are left out, as their containers have no network in common")
@@ -107,7 +107,7 @@ fn timeline_changes_delays_on_all_networks() {
         );
         let output = run(
             &engine,
-            "replay -v net.csv far.csv --every 2s --until 4s --measure --out proof",
+            "replay -v net.csv far.csv --every 2s --until 4s --measure --output proof",
             0,
         );
         assert_eq!(output.matches(" 4/4 ").count(), 2, "{output}");

@@ -65,7 +65,7 @@ fn avoids_coordinated_omission() {
         folder.path().join("load.csv"),
     );
     let args = [
-        "--rate",
+        "--request-rate",
         "100/s",
         "--for",
         "2s",
@@ -156,7 +156,7 @@ fn ctrl_c_reports_partial_results() {
     command.args([
         "load",
         &url,
-        "--rate",
+        "--request-rate",
         "100/s",
         "--for",
         "1h",
@@ -212,7 +212,7 @@ fn reports_falling_behind_send_schedule() {
     let output = load(
         service.address(),
         &[
-            "--rate",
+            "--request-rate",
             "100/s",
             "--for",
             "1s",
@@ -231,7 +231,7 @@ fn reports_falling_behind_send_schedule() {
     let output = load(
         service.address(),
         &[
-            "--rate",
+            "--request-rate",
             "100/s",
             "--for",
             "500ms",
@@ -258,7 +258,7 @@ fn measures_many_clients_over_http1_and_http2() {
         let common = [
             "--clients",
             "20",
-            "--rate",
+            "--request-rate",
             "10/s",
             "--for",
             "1s",
@@ -304,7 +304,7 @@ fn distinguishes_kinds_of_failure() {
     let folder = tempfile::tempdir().unwrap();
     let json = folder.path().join("load.json");
     let args = [
-        "--rate",
+        "--request-rate",
         "20/s",
         "--for",
         "200ms",
@@ -335,7 +335,7 @@ fn distinguishes_kinds_of_failure() {
         .unwrap();
     let output = load(
         closed,
-        &["--rate", "20/s", "--for", "200ms", "--lateness", "1s"],
+        &["--request-rate", "20/s", "--for", "200ms", "--lateness", "1s"],
     );
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(
@@ -363,7 +363,7 @@ fn reports_results_per_request_kind() {
         &csv,
         "--lateness",
         "1s",
-        "--within",
+        "--slo",
         "1s",
         "--timeout",
         "10s",
@@ -407,7 +407,7 @@ fn reports_results_per_request_kind() {
         kinds
     };
     let mixed = [
-        "--rate=100/s",
+        "--request-rate=100/s",
         "--for=1s",
         "--mix=read=3,post=1",
         "--seed=5",
@@ -455,7 +455,7 @@ fn rejects_invalid_options() {
     assert!(
         error_for(&[
             "http://127.0.0.1:1/",
-            "--rate",
+            "--request-rate",
             "1e6/s",
             "--clients",
             "1000"

@@ -93,7 +93,7 @@ fn verify_holds_lock_until_lease_expires() {
             "--hosts",
             "edge.yaml",
             "short.csv",
-            "--out",
+            "--output",
             "v",
             "--probes",
             "200",

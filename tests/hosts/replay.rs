@@ -353,7 +353,7 @@ fn measurement_during_replay_uses_round_trip_times() {
         let fixture = Fixture::with_separate_kernels(3);
         hosts(&fixture);
         let (text, _) = fixture.run_expecting(
-            &replay("3s", &["--measure", "--out", "m", WIDE[0], WIDE[1]]),
+            &replay("3s", &["--measure", "--output", "m", WIDE[0], WIDE[1]]),
             0,
         );
         assert!(
@@ -394,7 +394,7 @@ fn measurement_during_replay_survives_lost_host() {
         let fixture = Fixture::new(3);
         hosts(&fixture);
         let log = fixture.path("replay.txt");
-        let arguments = replay("4s", &["--measure", "--out", "m", WIDE[0], WIDE[1]]);
+        let arguments = replay("4s", &["--measure", "--output", "m", WIDE[0], WIDE[1]]);
         let mut replaying = fixture.start(&arguments, &log);
         replaying.wait_for_output(&log, "   1  +0s");
         for pid in fixture.processes(2) {

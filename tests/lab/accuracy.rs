@@ -52,7 +52,7 @@ fn ping_times_match_matrix() {
 /// Runs `longhaul verify`, checks the raw samples, and returns the backend that was used.
 fn verify(user: &User, backend: &str) -> String {
     let command = format!(
-        "verify net.csv --backend {backend} --out {backend} --probes {PROBES} --interval 5ms \
+        "verify net.csv --backend {backend} --output {backend} --probes {PROBES} --interval 5ms \
          --tolerance {}",
         accuracy::tolerance()
     );

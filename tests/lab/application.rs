@@ -181,7 +181,7 @@ fn latencies(user: &User, entry: usize, kind: &str) -> Vec<f64> {
         "nginx-thrift",
         "--header",
         &request,
-        "--rate",
+        "--request-rate",
         "2/s",
         "--for",
         "5s",
@@ -193,7 +193,7 @@ fn latencies(user: &User, entry: usize, kind: &str) -> Vec<f64> {
             &exec[..],
             &load,
             &[
-                "--within",
+                "--slo",
                 "5s",
                 "--at-least",
                 "1",

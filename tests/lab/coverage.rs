@@ -9,7 +9,7 @@ const HEAD: &str = "apiVersion: longhaul/v1\nregions: {all: [a, b]}\ndelays: {al
 
 /// Runs a measuring command that must pass, and returns its output and one of its JSON files.
 fn measure(user: &User, command: &[&str], file: &str) -> (String, Value) {
-    let options = ["--tolerance", accuracy::tolerance(), "--out", "out"];
+    let options = ["--tolerance", accuracy::tolerance(), "--output", "out"];
     let printed = user.succeed(&[command, &options].concat());
     let text = std::fs::read_to_string(user.folder().join("out").join(file)).unwrap();
     (printed, serde_json::from_str(&text).unwrap())

@@ -28,7 +28,7 @@ fn instants() -> impl Iterator<Item = Duration> {
 
 fn start_verification(user: &User) -> Child {
     user.write("net.csv", MATRIX);
-    user.command(&["verify", "net.csv", "--out", "out"])
+    user.command(&["verify", "net.csv", "--output", "out"])
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()

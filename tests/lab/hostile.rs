@@ -59,15 +59,15 @@ fn commands_escape_invisible_characters_in_names() {
         ("report kept", 0),
         ("replay --dry-run --every 1s net.csv other.csv", 0),
         (
-            "place -t traffic.csv -d net.csv -n nodes.yaml -s services.yaml --explain",
+            "place -t traffic.csv -m net.csv -N nodes.yaml -s services.yaml --explain",
             0,
         ),
         (
-            "place -t traffic.csv -d net.csv -n nodes.yaml -s services.yaml --json",
+            "place -t traffic.csv -m net.csv -N nodes.yaml -s services.yaml --json",
             0,
         ),
         (
-            "verify net.csv --probes 2 --out proof --tolerance 0%,45ms",
+            "verify net.csv --probes 2 --output proof --tolerance 0%,45ms",
             0,
         ),
         ("lab up net.csv --detach", 0),
@@ -78,11 +78,11 @@ fn commands_escape_invisible_characters_in_names() {
         ("apply other.csv --dry-run --json", 0),
         ("measure --probes 2 --tolerance 0%,45ms", 0),
         (
-            "watch --rounds 1 --interval 100ms --probes 2 --tolerance 0%,0ns",
+            "watch --rounds 1 --every 100ms --probes 2 --tolerance 0%,0ns",
             1,
         ),
         (
-            "watch --rounds 1 --interval 100ms --probes 2 --tolerance 0%,45ms --json",
+            "watch --rounds 1 --every 100ms --probes 2 --tolerance 0%,45ms --json",
             0,
         ),
         ("replay --every 100ms net.csv other.csv", 0),

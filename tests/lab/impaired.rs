@@ -45,7 +45,7 @@ fn verify_checks_loss_duplicates_and_jitter() {
             &[
                 "verify",
                 "net.yaml",
-                "--out",
+                "--output",
                 "out",
                 "--json",
                 "result.json",
@@ -185,7 +185,7 @@ fn unobservable_impairments_get_no_verdict() {
             "net.yaml",
             "--tolerance",
             accuracy::tolerance(),
-            "--out",
+            "--output",
             "out",
             "--json",
             "result.json",

@@ -155,7 +155,7 @@ fn ci_reports_late_packets_of_a_downlink() {
         "net.yaml",
         "apiVersion: longhaul/v1\nmatrix: net.csv\nnodes: {n2: {down: 1gbit}}\n",
     );
-    let command = "ci --out out --probes 5 --tolerance 0%,19ms --lab net.yaml --on n1";
+    let command = "ci --output out --probes 5 --tolerance 0%,19ms --lab net.yaml --on n1";
     assert_note(&overload(&user, command, "n2"));
     assert_counts(&std::fs::read_to_string(user.folder().join("out/ci.json")).unwrap());
 }

@@ -230,7 +230,7 @@ fn verify_checks_rates_by_measuring_throughput() {
             "net.yaml",
             "--tolerance",
             "5%,45ms",
-            "--out",
+            "--output",
             "out",
         ];
         let output = user.succeed(&verify);

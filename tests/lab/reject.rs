@@ -90,7 +90,7 @@ fn resets_and_refuses_only_the_selected_connections() {
         ]
         .map(|path| connect(&user, path, "open"));
 
-        let said = user.succeed(&["lab", "reject", "db:80", "--from", "a"]);
+        let said = user.succeed(&["lab", "reject", "db:80", "--client", "a"]);
         assert_eq!(said, "rejecting connections to db:80 from a: 2 reset\n");
         selected.prints(RESET);
         connect(&user, ["a", "db", "80"], "refused");
@@ -116,13 +116,13 @@ fn resets_and_refuses_only_the_selected_connections() {
         connect(&user, ["b", "db", "80"], "open");
         let error = user.fail(&["reject", "db", "--clear"], 2);
         assert!(error.contains("are not being rejected"), "{error}");
-        user.succeed(&["lab", "reject", "n3:80", "--from", "n1", "--clear"]);
+        user.succeed(&["lab", "reject", "n3:80", "--client", "n1", "--clear"]);
         connect(&user, ["a", "db", "80"], "open");
 
         for (arguments, message) in [
             (&["db:0"][..], "invalid port"),
             (&["db", "--only", "udp:53"], "affects only TCP"),
-            (&["db", "--from", "db"], "choose another node"),
+            (&["db", "--client", "db"], "choose another node"),
         ] {
             let error = user.fail(&[&["lab", "reject"], arguments].concat(), 2);
             assert!(error.contains(message), "{error}");

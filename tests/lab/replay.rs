@@ -286,7 +286,7 @@ fn samples_are_tagged_with_replay_step() {
         "--lab",
         "day.yaml",
         "--measure",
-        "--out",
+        "--output",
         "out",
         "--tolerance",
         accuracy::tolerance(),
@@ -364,7 +364,7 @@ fn configured_loss_passes_verification() {
         "--measure",
         "--every",
         "2s",
-        "--out",
+        "--output",
         "out",
         "--tolerance",
         accuracy::tolerance(),
@@ -506,7 +506,7 @@ fn interrupted_measurement_saves_results_and_clears() {
         "low.csv",
         "high.csv",
         "--measure",
-        "--out",
+        "--output",
         "out",
     ];
     let mut replay = user
@@ -590,7 +590,7 @@ fn interruption_keeps_recently_lost_probes() {
         "low.csv",
         "high.csv",
         "--measure",
-        "--out",
+        "--output",
         "out",
     ];
     let mut replay = user

@@ -121,7 +121,7 @@ fn set_changes_and_restores_paths() {
             "right",
             "--delay",
             "+1ms",
-            "--regions",
+            "--region-file",
             "net.yaml",
         ]);
         assert_eq!(delays(&user), ["21.0", "60.0", "16.0"]);

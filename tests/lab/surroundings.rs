@@ -128,7 +128,7 @@ fn verify_writes_files_despite_broken_pipe() {
     for user in User::all() {
         user.write("net.csv", MATRIX);
         let mut command = user.command(&[
-            "verify", "net.csv", "--out", "out", "--probes", "2", "--json", "r.json",
+            "verify", "net.csv", "--output", "out", "--probes", "2", "--json", "r.json",
         ]);
         let (read, write) = std::io::pipe().unwrap();
         let mut child = command.stdout(write).spawn().unwrap();
@@ -157,7 +157,7 @@ fn labs_can_be_nested() {
             "net.csv",
         ];
         let outer = ["lab", "exec", "n1", "--"];
-        let options = ["--probes", "2", "--tolerance", "0%,50ms", "--out", "out"];
+        let options = ["--probes", "2", "--tolerance", "0%,50ms", "--output", "out"];
         let printed = user.succeed(&[&outer[..], &inner, &options].concat());
         assert!(printed.contains("PASS"), "{printed}");
         user.succeed(&["lab", "down", "net"]);

@@ -92,7 +92,7 @@ fn measurements_record_the_settings() {
             "--tolerance",
             accuracy::tolerance(),
             "-v",
-            "--out",
+            "--output",
             command[0],
         ];
         let printed = user.succeed(&[command, &options].concat());

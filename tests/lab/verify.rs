@@ -35,7 +35,7 @@ fn verify_passes_and_writes_results() {
                         "verify",
                         "-v",
                         "net.csv",
-                        "--out",
+                        "--output",
                         "out",
                         "--json",
                         "result.json",
@@ -71,7 +71,7 @@ fn verify_passes_and_writes_results() {
             assert_eq!(record["backends"].as_array().unwrap().len(), 4);
             user.succeed(
                 &[
-                    &["verify", "out/measured.csv", "--out", "again"],
+                    &["verify", "out/measured.csv", "--output", "again"],
                     &tolerance()[..],
                 ]
                 .concat(),
@@ -113,14 +113,14 @@ fn verifies_ipv6_with_baseline_subtracted() {
         user.write("net.csv", MATRIX);
         user.succeed(
             &[
-                &["verify", "net.csv", "--out", "six", "--ipv6"],
+                &["verify", "net.csv", "--output", "six", "--ipv6"],
                 &tolerance()[..],
             ]
             .concat(),
         );
         user.succeed(
             &[
-                &["verify", "net.csv", "--out", "base", "--subtract-base"],
+                &["verify", "net.csv", "--output", "base", "--subtract-base"],
                 &tolerance()[..],
             ]
             .concat(),
@@ -167,7 +167,7 @@ fn unattainable_tolerance_fails_verification() {
     let output = user.run(&[
         "verify",
         "net.csv",
-        "--out",
+        "--output",
         "out",
         "--probes",
         "2",
@@ -196,7 +196,7 @@ fn bad_input_creates_no_files() {
             "missing.csv: there is no such file",
         ),
         (
-            vec!["verify", "net.csv", "--out", "file"],
+            vec!["verify", "net.csv", "--output", "file"],
             "file is a file, not a folder",
         ),
         (
@@ -236,7 +236,7 @@ fn unavailable_backend_is_explained() {
         "verify",
         "-v",
         "net.csv",
-        "--out",
+        "--output",
         "out",
         "--backend",
         "netem",
@@ -259,7 +259,7 @@ fn nodes_can_mix_backends() {
     let arguments = [
         "verify",
         "net.csv",
-        "--out",
+        "--output",
         "out",
         "--node-backend",
         "b=userspace",
@@ -298,7 +298,7 @@ fn interrupted_measurement_keeps_partial_results() {
     for user in User::all() {
         user.write("net.csv", MATRIX);
         user.succeed(&["lab", "up", "net.csv", "--name", "stays", "--detach"]);
-        let verify = ["verify", "net.csv", "--name", "goes", "--out", "out"];
+        let verify = ["verify", "net.csv", "--name", "goes", "--output", "out"];
         for (lab, command) in [
             ("goes", verify.as_slice()),
             ("stays", &["measure", "--name", "stays"]),

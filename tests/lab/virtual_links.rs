@@ -135,7 +135,7 @@ fn verify_judges_each_link_or_gives_the_reason() {
     user.write("links.yaml", &network);
     let [text, _] = run(
         &user,
-        &["verify", "-v", "links.yaml", "--virtual", "--out", "out"],
+        &["verify", "-v", "links.yaml", "--virtual", "--output", "out"],
         0,
     );
     // Each of the two streams counts whole packets of 10 kbit, in its own window of a second.

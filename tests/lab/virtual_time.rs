@@ -95,7 +95,7 @@ fn verify_measures_exact_delays() {
                 "--virtual",
                 "--tolerance",
                 "0%,3us",
-                "--out",
+                "--output",
                 "out",
                 "--json",
             ],
@@ -186,7 +186,7 @@ fn lab_run_saves_results_in_real_and_virtual_time() {
             let text = format!(
                 "{longhaul} lab exec a -- ping -q -c 2 -i 0.2 b > \"$LONGHAUL_RESULTS/ping\"; echo {out} > note; exit 7"
             );
-            script(&user, &[options, &["--out", out]].concat(), &text, 7);
+            script(&user, &[options, &["--output", out]].concat(), &text, 7);
             let ping = String::from_utf8(read(&user, &format!("{out}/ping"))).unwrap();
             assert!(
                 longhaul_harness::accuracy::minimum_round_trip(&ping) >= 40.0,

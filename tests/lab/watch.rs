@@ -20,7 +20,7 @@ fn prints_one_line_per_measurement_round() {
             "watch",
             "--rounds",
             "2",
-            "--interval",
+            "--every",
             "100ms",
             "--tolerance",
             accuracy::tolerance(),
@@ -77,7 +77,7 @@ fn intended_impairments_are_not_errors() {
             "watch",
             "--rounds",
             "3",
-            "--interval",
+            "--every",
             "1s",
             "--tolerance",
             accuracy::tolerance(),
@@ -145,7 +145,7 @@ fn watch_exits_when_lab_stops() {
             let mut watching = user
                 .command(&[
                     "watch",
-                    "--interval",
+                    "--every",
                     interval,
                     "--tolerance",
                     accuracy::tolerance(),

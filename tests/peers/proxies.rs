@@ -26,7 +26,7 @@ fn footprint_benchmark_writes_results_and_plots() {
         "--only",
         "footprint",
         "decisions",
-        "--out",
+        "--output",
     ]);
     let output = command.arg(&out).arg("--json").arg(&json).output().unwrap();
     let printed = String::from_utf8_lossy(&output.stdout).into_owned()

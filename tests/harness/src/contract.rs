@@ -362,12 +362,12 @@ impl Suite<'_> {
             self.subject.options()
         };
         self.run_with(
-            &format!("verify @cut.yaml {TOLERANCE} --out @verified"),
+            &format!("verify @cut.yaml {TOLERANCE} --output @verified"),
             options,
             0,
         );
         self.run(
-            &format!("replay --every 2s @far.csv @cut.yaml --measure {TOLERANCE} --out @replayed"),
+            &format!("replay --every 2s @far.csv @cut.yaml --measure {TOLERANCE} --output @replayed"),
             0,
         );
         self.run("apply @cut.yaml --for 10m", 0);

@@ -96,7 +96,7 @@ fn run_lab(
             backend,
             "--seed",
             &seed.to_string(),
-            "--out",
+            "--output",
             "out",
         ])
         .args(["--", "/usr/bin/python3", "-IS", "sockets.py"])

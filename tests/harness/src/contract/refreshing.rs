@@ -27,7 +27,7 @@ impl Suite<'_> {
     fn verify_command(&self, file: &str) -> String {
         let prefix = if self.subject.is_lab() { "lab " } else { "" };
         format!(
-            "{prefix}verify @{file} --probes 5 {TOLERANCE} --out @in-force-{}",
+            "{prefix}verify @{file} --probes 5 {TOLERANCE} --output @in-force-{}",
             self.commands
         )
     }
