@@ -27,16 +27,16 @@ jobs:
       PROPTEST_RNG_SEED: ${{ github.event_name == 'schedule' && github.run_number || 1 }}
       TIER: ${{ matrix.tier }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
-          # The release tier builds earlier releases.
+          # The release tier builds the last release.
           fetch-depth: 0
       - uses: ./.github/actions/setup
       - name: Run the tier as root, so that it can install its packages
         run: |
           sudo git config --system --add safe.directory "$PWD"
           sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" tests/run "$TIER"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: logs-${{ matrix.tier }}
@@ -45,6 +45,6 @@ jobs:
   advisories:
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
       - run: tests/scripts/lint --advisories
