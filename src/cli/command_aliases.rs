@@ -15,12 +15,13 @@ const ALIASES: [(&[&str], &[&str]); 8] = [
 ];
 
 /// Top-level commands that use a lab by default, and so may also follow `lab`.
-const LAB_COMMANDS: [&str; 9] = [
+const LAB_COMMANDS: [&str; 10] = [
     "apply",
     "clear",
     "heal",
     "measure",
     "partition",
+    "reject",
     "replay",
     "set",
     "status",

@@ -93,9 +93,6 @@ Examples:
 Without --client, connections originate on the target node itself, so no delay or partition applies
 to them. Forwarding continues until Ctrl-C, or until the lab stops.")]
     Forward(ForwardArgs),
-    /// The former name of `longhaul reject`.
-    #[command(hide = true)]
-    Reject(Box<super::reject::RejectArgs>),
     /// List the programs from the lab file, with their log files
     #[command(after_help = "\
 Examples:
@@ -143,7 +140,6 @@ pub(super) fn run(args: LabArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode
         LabCommand::Exec(args) => lab_exec::run(&args),
         LabCommand::Capture(args) => super::lab_capture::run(&args),
         LabCommand::Forward(args) => super::lab_forward::run(&args, out),
-        LabCommand::Reject(args) => super::reject::run(&args, out),
         LabCommand::Programs(args) => lab_programs::list(&args, out),
         LabCommand::Control(command) => super::lab_program_control::run(&command, out),
         LabCommand::List(args) => list(&args, out),

@@ -107,9 +107,6 @@ use longhaul_netns::{AGENT_COMMAND, HOLDER_COMMAND, UPLINK_COMMAND, holder_main,
 use longhaul_testbed::port::program_launcher::STEWARD_COMMAND;
 
 pub use custom_policies::Commands;
-pub use longhaul_agent::entry_points::command as agent_command;
-pub use longhaul_dataplane::proxy::command::command as proxy_command;
-pub use longhaul_dataplane::workload::service::command::command as service_command;
 
 /// Emulate network latency from a delay matrix, and measure every path to prove it.
 #[derive(Debug, Parser)]

@@ -120,6 +120,37 @@ fn wrong_options_and_values() {
 }
 
 #[test]
+#[rustfmt::skip]
+fn other_names_of_options() {
+    assert_remedies(|line| error(line, ""), &[
+        ("verify net.csv --out a", "use --output"),
+        ("run x.yaml --out a", "use --output"),
+        ("bench proxy --out a", "use --output"),
+        ("apply net.csv --within 1ms", "use --local-delay"),
+        ("matrix generate regions --within 1ms", "use --local-delay"),
+        ("place --within 1s", "use --time-limit"),
+        ("move --within 1s", "use --time-limit"),
+        ("load http://a/ --within 1s", "use --slo"),
+        ("load http://a/ --rate 5/s", "use --request-rate"),
+        ("place --delays net.csv", "use --matrix"),
+        ("move -d net.csv", "use --matrix"),
+        ("place --from x.yaml", "use --current"),
+        ("place -f x.yaml", "use --current"),
+        ("place --nodes x.yaml", "use --capacities"),
+        ("place -n x.yaml", "--capacities"),
+        ("reject a --from b", "use --client"),
+        ("lab forward --from=a 0:b:80 --json", "use --client … plugin of this release"),
+        ("watch --interval 1s", "use --every"),
+        ("manifests measure --interval 1m", "use --every"),
+        ("traffic --source istio", "use --metrics"),
+        ("set a b --regions net.csv", "use --region-file"),
+        ("run x.yaml --on slurm", "use --engine"),
+        ("bench apply --repeat 2", "use --repetitions"),
+        ("manifests scheduler --patience 1s", "use --timeout"),
+    ]);
+}
+
+#[test]
 fn far_fetched_suggestions_are_left_out() {
     for line in [
         "status --docker",

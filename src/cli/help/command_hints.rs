@@ -84,6 +84,9 @@ fn argument_hint(command: &[&str], argument: &str) -> Option<&'static str> {
         (["set" | "partition" | "heal", ..], "--from" | "--to" | "--src" | "--dst") => {
             "name the nodes without an option, as in `paris tokyo`"
         }
+        (["lab", "forward"], "--from") => {
+            "use --client; if the pytest plugin ran this command, install the plugin of this release"
+        }
         (["lab", "exec"], "-i" | "-t") => "leave it out; the command keeps this terminal",
         (_, "--debug") => "for a detailed log, use -vv or -vvv",
         (["measure", ..], "--every") => "to measure repeatedly, use `longhaul watch --every`",
@@ -184,6 +187,9 @@ pub(in crate::cli) fn with_hint(mut error: clap::Error, arguments: &[OsString]) 
             );
             error.remove(ContextKind::Usage);
             None
+        }
+        (_, _, ["place", ..]) if words.contains(&"-n") && !words.contains(&"--kube") => {
+            Some("-n names a namespace, for --kube; name a file of nodes with --capacities")
         }
         (ErrorKind::MissingRequiredArgument, _, ["lab", "stop"]) => Some(STOP_LAB),
         (ErrorKind::MissingRequiredArgument, _, ["apply", "--loss" | "--jitter" | "--rate"]) => {

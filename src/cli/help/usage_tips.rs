@@ -12,8 +12,8 @@ use longhaul_core::topology::lookup;
 
 const MAX_EXAMPLES: usize = 2;
 
-/// Options of other tools, with their equivalents. The first one that the command has applies.
-const SYNONYMS: [(&[&str], &[&str]); 12] = [
+/// Other names for options, with ours. The first one that the command has applies.
+const SYNONYMS: &[(&[&str], &[&str])] = &[
     (&["--duration", "--time", "--timeout"], &["for"]),
     (&["--docker", "--podman"], &["containers", "compose"]),
     (&["--k8s", "--kubernetes", "--cluster"], &["kube"]),
@@ -24,8 +24,18 @@ const SYNONYMS: [(&[&str], &[&str]); 12] = [
     (&["--background", "--daemon", "-d"], &["detach"]),
     (&["--bidirectional", "--symmetric"], &["both"]),
     (&["--port"], &["listen"]),
-    (&["--save", "--output", "-o", "-w"], &["output", "csv"]),
+    (&["--save", "--out", "--output", "-o", "-w"], &["output", "csv"]),
     (&["--format"], &["to", "json"]),
+    (&["--within"], &["time-limit", "slo", "local-delay"]),
+    (&["--delays", "-d"], &["matrix"]),
+    (&["--from", "-f"], &["current", "client"]),
+    (&["--nodes"], &["capacities"]),
+    (&["--rate"], &["request-rate"]),
+    (&["--interval"], &["every"]),
+    (&["--source"], &["metrics"]),
+    (&["--regions"], &["region-file"]),
+    (&["--on"], &["engine"]),
+    (&["--patience"], &["timeout"]),
 ];
 
 /// A command line, with the innermost command that it names.
