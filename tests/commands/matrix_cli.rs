@@ -1,28 +1,22 @@
 //! Tests of `longhaul matrix`: outputs, exit codes and files.
 
-use clap::{CommandFactory, Parser};
-use longhaul::cli::matrix::{MatrixArgs, run};
+use std::process::Command;
+
 use longhaul_harness::messages::assert_message;
 use serde_json::{Value, json};
 
-#[derive(Debug, Parser)]
-struct Command {
-    #[command(flatten)]
-    args: MatrixArgs,
-}
-
-/// Runs `longhaul matrix` in this process. Returns the exit code and the output, or the error
-/// message.
+/// Runs `longhaul matrix`. Returns the exit code and the output, or the error message.
 fn matrix(line: &str) -> Result<(u8, String), String> {
-    let args = Command::try_parse_from(std::iter::once("matrix").chain(line.split(' ')))
-        .map_err(|error| error.to_string())?
-        .args;
-    let mut out = Vec::new();
-    let code = run(args, &mut out).map_err(|error| format!("{error:#}"))?;
-    let number = (0..=2)
-        .find(|number| code == std::process::ExitCode::from(*number))
-        .unwrap();
-    Ok((number, String::from_utf8(out).unwrap()))
+    let mut command = Command::new(env!("CARGO_BIN_EXE_longhaul"));
+    let output = command.arg("matrix").args(line.split(' ')).output().unwrap();
+    let [printed, errors] = [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
+    match output.status.code() {
+        Some(0) => Ok((0, printed)),
+        Some(1) => Ok((1, printed)),
+        Some(2) => Err(errors.split_once("error: ").unwrap().1.trim_end().to_owned()),
+        code => panic!("{line}: exit code {code:?}
+{errors}"),
+    }
 }
 
 fn printed(line: &str) -> String {
@@ -44,9 +38,8 @@ fn file(folder: &tempfile::TempDir, name: &str, text: &str) -> String {
 
 #[test]
 fn every_subcommand_has_examples() {
-    Command::command().debug_assert();
     for line in ["", "check", "stats", "convert", "diff", "generate"] {
-        let help = matrix(format!("{line} --help").trim_start()).unwrap_err();
+        let help = printed(format!("{line} --help").trim_start());
         assert!(
             help.contains("Examples:\n  longhaul matrix "),
             "{line}: {help}"
@@ -59,7 +52,7 @@ fn every_subcommand_has_examples() {
         "generate pairs",
         "generate table",
     ] {
-        let help = matrix(&format!("{line} --help")).unwrap_err();
+        let help = printed(&format!("{line} --help"));
         assert!(
             help.contains(&format!("Example:\n  longhaul matrix {line}")),
             "{help}"

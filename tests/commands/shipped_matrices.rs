@@ -2,19 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
+use std::process::Command;
 
-use clap::Parser;
-use longhaul::cli::matrix::{MatrixArgs, run};
 use longhaul_core::units::{Delay, Rtt};
 use longhaul_formats::{ReadOptions, read};
 use longhaul_matrix::DelayMatrix;
-
-#[derive(Parser)]
-struct Command {
-    #[command(flatten)]
-    args: MatrixArgs,
-}
 
 fn shipped() -> BTreeMap<String, PathBuf> {
     let files = std::fs::read_dir("matrices")
@@ -44,10 +36,10 @@ fn delay(matrix: &DelayMatrix, from: &str, to: &str) -> Delay {
 
 /// Runs `longhaul matrix`, and returns its output.
 fn output(arguments: &[&str]) -> String {
-    let args = Command::parse_from([&["matrix"], arguments].concat()).args;
-    let mut out = Vec::new();
-    assert_eq!(run(args, &mut out).unwrap(), ExitCode::SUCCESS);
-    String::from_utf8(out).unwrap()
+    let mut command = Command::new(env!("CARGO_BIN_EXE_longhaul"));
+    let output = command.arg("matrix").args(arguments).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
 }
 
 #[test]
