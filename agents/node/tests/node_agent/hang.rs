@@ -11,10 +11,10 @@ use super::session::{Session, lease, paths, send};
 fn hung_worker_is_replaced() {
     skip_without_namespaces!();
     let node = Node::new(false);
-    let mut session = Session::delaying(&node, lease(1000), 3);
+    let mut session = Session::delaying(&node, lease(3000), 3);
     let worker = node.process("lh-worker");
     send(worker, Signal::SIGSTOP);
-    // Requests are answered meanwhile. They also renew the session's lease.
+    // Requests are answered meanwhile.
     let mut answers = Vec::new();
     eventually("another worker", || {
         answers.push(session.ask(&json!("status")));
@@ -45,7 +45,7 @@ fn hung_worker_is_replaced() {
 fn guardian_kills_hung_keeper() {
     skip_without_namespaces!();
     let node = Node::with_foreign_state(true);
-    let mut session = Session::delaying(&node, lease(1000), 3);
+    let mut session = Session::delaying(&node, lease(3000), 3);
     send(node.process("lh-keeper"), Signal::SIGSTOP);
     session.send(&json!("status"));
     let answer = session.next().unwrap();
@@ -59,11 +59,10 @@ fn guardian_kills_hung_keeper() {
 fn hung_watchdog_is_replaced() {
     skip_without_namespaces!();
     let node = Node::new(true);
-    let mut session = Session::delaying(&node, lease(1000), 3);
+    let session = Session::delaying(&node, lease(3000), 3);
     let watchdog = node.process("lh-guardian");
     send(watchdog, Signal::SIGSTOP);
     eventually("another guardian", || {
-        session.status();
         let watchdogs = node.processes("lh-guardian");
         watchdogs.iter().any(|pid| *pid != watchdog)
     });

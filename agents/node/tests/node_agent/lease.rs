@@ -1,7 +1,7 @@
 //! Tests of leases, detached delays (which outlive their session), and sharing an interface between
 //! sessions.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use longhaul_harness::skip_without_namespaces;
 use nix::sys::signal::Signal;
@@ -10,30 +10,28 @@ use serde_json::json;
 use super::node::{Node, ROLES, eventually};
 use super::session::{Session, lease, paths, row};
 
-const ALIVE: &str = r#"{"alive":true}"#;
-
 #[test]
 fn delays_persist_while_lease_is_renewed() {
     skip_without_namespaces!();
     let node = Node::with_foreign_state(false);
     let others = node.foreign_state();
-    let mut session = Session::start(&node, lease(1000));
+    let lease = lease(3000);
+    let mut session = Session::start(&node, lease);
     session.apply(40, 3);
-    let end = Instant::now() + 3 * lease(1000);
+
+    // Only heartbeats renew the lease meanwhile.
+    let end = Instant::now() + 2 * lease;
     while Instant::now() < end {
-        session.write_line(ALIVE);
-        // Waiting for the response limits the speed of this loop.
-        assert_eq!(
-            session.ask(&json!("status"))["status"]["differences"],
-            json!([])
-        );
         assert_eq!(node.foreign_state(), others);
+        assert!(node.ping().unwrap() >= 40.0);
     }
-    assert!(node.ping().unwrap() >= 40.0);
-    let silent = Instant::now();
+
+    session.stop_heartbeats();
+    let last_request = Instant::now();
+    assert_eq!(session.status()["differences"], json!([]));
     assert_eq!(session.next(), None, "the keeper ends it");
-    let elapsed = silent.elapsed();
-    assert!(elapsed >= Duration::from_millis(500), "{elapsed:?}");
+    let elapsed = last_request.elapsed();
+    assert!(elapsed >= lease / 2, "{elapsed:?}");
     let expected = "error: the session expired: it sent no heartbeat within the lease timeout\n";
     assert_eq!(session.wait(), (Some(2), expected.to_owned()));
     node.assert_clear();
@@ -43,7 +41,7 @@ fn delays_persist_while_lease_is_renewed() {
 fn lease_expires_when_front_process_hangs() {
     skip_without_namespaces!();
     let node = Node::new(true);
-    let mut session = Session::start(&node, lease(500));
+    let mut session = Session::start(&node, lease(3000));
     session.apply(40, 3);
     session.signal(Signal::SIGSTOP);
     node.assert_clear();
@@ -58,14 +56,18 @@ fn detached_delays_expire_on_time() {
     let mut session = Session::delaying(&node, lease(10000), 2);
     let time = lease(2000);
     let detached = json!({ "seconds": time.as_secs() });
+    let requested = Instant::now();
     let answer = session.ask(&json!({ "detach": detached }));
     assert_eq!(answer, json!({ "detached": detached }));
-    let ended = Instant::now();
     assert_eq!(session.end().0, Some(0));
-    assert!(node.ping().unwrap() >= 30.0);
-    eventually("it is gone", || node.processes("lh-keeper").is_empty());
-    let elapsed = ended.elapsed();
-    assert!(elapsed + Duration::from_millis(100) >= time, "{elapsed:?}");
+
+    eventually("it is gone", || {
+        let is_delayed = node.ping().is_some_and(|time| time >= 30.0);
+        let elapsed = requested.elapsed();
+        assert!(is_delayed || elapsed >= time, "no delay after {elapsed:?}");
+        node.processes("lh-keeper").is_empty()
+    });
+    assert!(requested.elapsed() >= time);
     node.assert_clear();
 }
 

@@ -68,7 +68,7 @@ fn lock_is_released_when_session_ends() {
     // A killed session and a hung session both lose the lock.
     for (signal, lease) in [
         (Signal::SIGKILL, lease(10000)),
-        (Signal::SIGSTOP, lease(300)),
+        (Signal::SIGSTOP, lease(3000)),
     ] {
         let mut session = Session::start(&node, lease);
         assert_eq!(taken_by(&mut session, "it"), None);

@@ -116,7 +116,7 @@ impl Node {
     /// Returns the round trip to the peer in milliseconds, or `None` without a reply.
     pub(crate) fn ping(&self) -> Option<f64> {
         let printed = self
-            .enter(&["ping", "-n", "-c", "1", "-W", "1", "10.9.0.2"])
+            .enter(&["ping", "-n", "-c", "1", "-W", "5", "10.9.0.2"])
             .output()
             .unwrap();
         let text = String::from_utf8_lossy(&printed.stdout).into_owned();

@@ -56,10 +56,8 @@ fn state(session: &mut Session) -> Value {
 }
 
 /// Waits until a ping measures `delay_ms` rather than the other of the two test delays.
-fn wait_for_delay(node: &Node, session: &mut Session, delay_ms: u64) {
+fn wait_for_delay(node: &Node, delay_ms: u64) {
     eventually(&format!("packets are delayed by {delay_ms} ms"), || {
-        // This also renews the session's lease.
-        let _ = session.status();
         let near = delay_ms as f64;
         node.ping()
             .is_some_and(|time| (near..10.0 * near).contains(&time))
@@ -82,10 +80,10 @@ fn new_worker_resumes_replay() {
     let mut session = Session::start(&node, lease(10000));
     let far = lease(5000);
     let start = begin(&mut session, &[(Duration::ZERO, NEAR), (far, FAR)], None);
-    wait_for_delay(&node, &mut session, NEAR);
+    wait_for_delay(&node, NEAR);
     let others = node.foreign_state();
     kill_worker(&node);
-    wait_for_delay(&node, &mut session, NEAR);
+    wait_for_delay(&node, NEAR);
     let resumed = state(&mut session);
     let gap = &resumed["gaps"][0];
     assert_eq!(
@@ -112,7 +110,7 @@ fn new_worker_resumes_replay() {
     assert_eq!(shown, json!(["day.yaml", "40.csv", 2, 1, next]));
     assert_eq!(node.foreign_state(), others);
     // The new worker applies the later step on time.
-    wait_for_delay(&node, &mut session, FAR);
+    wait_for_delay(&node, FAR);
     let state = state(&mut session);
     let last = &state["stamps"][1];
     let shown = json!([
@@ -125,7 +123,7 @@ fn new_worker_resumes_replay() {
     assert!(number(last, "begun_ns") >= next, "{state}");
     // The last step also stays in effect after the replay has ended.
     kill_worker(&node);
-    wait_for_delay(&node, &mut session, FAR);
+    wait_for_delay(&node, FAR);
     let status = session.status();
     assert_eq!(status["replay"]["gaps"].as_array().unwrap().len(), 2);
     assert_eq!(session.end().0, Some(0));
@@ -136,7 +134,7 @@ fn new_worker_resumes_replay() {
 fn missed_switches_are_recorded() {
     skip_without_namespaces!();
     let node = Node::new(true);
-    let mut session = Session::start(&node, lease(500));
+    let mut session = Session::start(&node, lease(3000));
     let step = lease(100);
     let steps = [(Duration::ZERO, NEAR), (step, FAR)];
     let start = begin(&mut session, &steps, Some(2 * step));
@@ -197,11 +195,11 @@ fn new_worker_does_not_resume_stopped_replay() {
     let mut session = Session::start(&node, lease(10000));
     let steps = [(Duration::ZERO, NEAR), (lease(1000), FAR)];
     begin(&mut session, &steps, Some(lease(100_000)));
-    wait_for_delay(&node, &mut session, FAR);
+    wait_for_delay(&node, FAR);
     let stopped = session.ask(&json!("stop_replay"));
     assert_eq!(stopped["switched"]["phase"], "stopped", "{stopped}");
     kill_worker(&node);
-    wait_for_delay(&node, &mut session, FAR);
+    wait_for_delay(&node, FAR);
     let status = session.status();
     assert_eq!(status["differences"], json!([]));
     assert_eq!(status.get("replay"), None);
@@ -211,7 +209,7 @@ fn new_worker_does_not_resume_stopped_replay() {
     session.apply(NEAR, 1);
     let start = begin(&mut session, &[(lease(100_000), FAR)], None);
     kill_worker(&node);
-    wait_for_delay(&node, &mut session, NEAR);
+    wait_for_delay(&node, NEAR);
     let replay = &session.status()["replay"];
     assert_eq!(replay["last"], Value::Null);
     assert_eq!(replay["next_ns"], start + nanos(lease(100_000)));

@@ -3,7 +3,8 @@
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -14,10 +15,38 @@ use super::node::Node;
 /// Timeout for a response from the agent. It is far longer than any response should take.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The standard input of a session, which requests and heartbeats share.
+struct Input {
+    pipe: Option<ChildStdin>,
+    sends_heartbeats: bool,
+}
+
+impl Input {
+    fn write_line(&mut self, line: &str) {
+        if let Some(pipe) = &mut self.pipe {
+            let _ = pipe.write_all(format!("{line}\n").as_bytes());
+        }
+    }
+}
+
+/// Renews the lease as real clients do, however long the test takes between its requests.
+fn send_heartbeats(input: &Weak<Mutex<Input>>) {
+    loop {
+        std::thread::sleep(HEARTBEAT_INTERVAL);
+        let Some(input) = input.upgrade() else { return };
+        let mut input = input.lock().unwrap();
+        if input.sends_heartbeats {
+            input.write_line(r#"{"alive":true}"#);
+        }
+    }
+}
+
 /// A running `longhaul-agent session` process and its output lines.
 pub(crate) struct Session {
     front: Child,
-    input: Option<ChildStdin>,
+    input: Arc<Mutex<Input>>,
     answers: Receiver<String>,
     next_id: u64,
 }
@@ -57,8 +86,14 @@ impl Session {
                 .map_while(Result::ok)
                 .try_for_each(|line| sender.send(line))
         });
+        let input = Arc::new(Mutex::new(Input {
+            pipe: front.stdin.take(),
+            sends_heartbeats: true,
+        }));
+        let shared = Arc::downgrade(&input);
+        std::thread::spawn(move || send_heartbeats(&shared));
         Self {
-            input: front.stdin.take(),
+            input,
             front,
             answers,
             next_id: 0,
@@ -79,7 +114,11 @@ impl Session {
     }
 
     pub(crate) fn write_line(&mut self, line: &str) {
-        let _ = writeln!(self.input.as_mut().unwrap(), "{line}");
+        self.input.lock().unwrap().write_line(line);
+    }
+
+    pub(crate) fn stop_heartbeats(&mut self) {
+        self.input.lock().unwrap().sends_heartbeats = false;
     }
 
     /// Returns the session's next output line, or `None` once its output is closed.
@@ -91,20 +130,10 @@ impl Session {
         }
     }
 
-    /// Sends a request and returns its response. Sends heartbeats while waiting, as real clients
-    /// do.
+    /// Sends a request and returns its response.
     pub(crate) fn ask(&mut self, request: &Value) -> Value {
         let id = self.send(request);
-        let deadline = Instant::now() + TIMEOUT;
-        let line = loop {
-            match self.answers.recv_timeout(Duration::from_millis(50)) {
-                Ok(line) => break line,
-                Err(RecvTimeoutError::Disconnected) => panic!("the front has ended"),
-                Err(RecvTimeoutError::Timeout) => self.write_line(r#"{"alive":true}"#),
-            }
-            assert!(Instant::now() < deadline, "no answer");
-        };
-        let answer: Value = serde_json::from_str(&line).unwrap();
+        let answer = self.next().expect("the front has ended");
         assert_eq!(answer["id"], id, "{answer}");
         answer["response"].clone()
     }
@@ -121,8 +150,8 @@ impl Session {
 
     /// Closes standard input and waits for the process to exit. Returns its exit code and standard
     /// error.
-    pub(crate) fn end(mut self) -> (Option<i32>, String) {
-        drop(self.input.take());
+    pub(crate) fn end(self) -> (Option<i32>, String) {
+        self.input.lock().unwrap().pipe = None;
         while self.next().is_some() {}
         self.wait()
     }
