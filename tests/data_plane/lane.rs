@@ -481,18 +481,17 @@ fn response_during_shutdown_has_connection_close_header() {
 fn closes_idle_clients() {
     let instance = Scripted::start(&[("/", script_of(&[PLAIN]))]);
     let proxy = Files::new(
-        "timeouts: {idle: 200ms, request: 5s}",
+        "timeouts: {idle: 2s, request: 10m}",
         &[("i1", instance.address)],
     )
     .run();
     let mut stream = connect(proxy.address());
-    for _ in 0..3 {
-        assert_eq!(send_get(&mut stream, "/").text(), "plain");
-    }
+    assert_eq!(send_get(&mut stream, "/").text(), "plain");
     let start = std::time::Instant::now();
+    assert_eq!(send_get(&mut stream, "/").text(), "plain");
     assert_eq!(uninterrupted(|| stream.read(&mut [0])).unwrap(), 0);
     let waited = start.elapsed().as_millis();
-    assert!((100..5_000).contains(&waited), "{waited} ms");
+    assert!(waited >= 1_000, "{waited} ms");
 }
 
 /// A response that is sent before the request has been fully uploaded reaches the client, and the

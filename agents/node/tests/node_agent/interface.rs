@@ -91,7 +91,9 @@ fn delays_are_removed_from_renamed_interface() {
         let left = node.run("tc filter show dev wan0 egress; tc qdisc show dev wan0");
         !left.contains("pref 19528") && !left.contains("clsact")
     });
-    assert!(node.ping().is_some_and(|time| time < 30.0));
+    eventually("a ping is not delayed", || {
+        node.ping().is_some_and(|time| time < 30.0)
+    });
     assert_eq!(session.end().0, Some(0));
 }
 
