@@ -8,14 +8,26 @@ use serde_json::{Value, json};
 /// Runs `longhaul matrix`. Returns the exit code and the output, or the error message.
 fn matrix(line: &str) -> Result<(u8, String), String> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_longhaul"));
-    let output = command.arg("matrix").args(line.split(' ')).output().unwrap();
-    let [printed, errors] = [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
+    let output = command
+        .arg("matrix")
+        .args(line.split(' '))
+        .output()
+        .unwrap();
+    let [printed, errors] =
+        [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
     match output.status.code() {
         Some(0) => Ok((0, printed)),
         Some(1) => Ok((1, printed)),
-        Some(2) => Err(errors.split_once("error: ").unwrap().1.trim_end().to_owned()),
-        code => panic!("{line}: exit code {code:?}
-{errors}"),
+        Some(2) => Err(errors
+            .split_once("error: ")
+            .unwrap()
+            .1
+            .trim_end()
+            .to_owned()),
+        code => panic!(
+            "{line}: exit code {code:?}
+{errors}"
+        ),
     }
 }
 

@@ -8,7 +8,9 @@ use longhaul_harness::fixtures;
 fn is_offered(mut command: &Command, line: &str) -> bool {
     for word in line.split_whitespace() {
         if let Some(option) = word.strip_prefix("--") {
-            return command.get_arguments().any(|argument| argument.get_long() == Some(option));
+            return command
+                .get_arguments()
+                .any(|argument| argument.get_long() == Some(option));
         }
         match command.find_subcommand(word) {
             Some(subcommand) => command = subcommand,
@@ -26,9 +28,11 @@ fn released_options_are_still_accepted() {
     assert!(!is_offered(&command, "lab sideways"));
 
     let list = fixtures::text("0.8.0", "commands.txt");
-    assert!(list.contains("
+    assert!(list.contains(
+        "
 lab up --detach
-"));
+"
+    ));
     let missing: Vec<&str> = list
         .lines()
         .filter(|line| !is_offered(&command, line))

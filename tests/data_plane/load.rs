@@ -338,7 +338,14 @@ fn distinguishes_kinds_of_failure() {
         .unwrap();
     let output = load(
         closed,
-        &["--request-rate", "20/s", "--for", "200ms", "--lateness", PATIENCE],
+        &[
+            "--request-rate",
+            "20/s",
+            "--for",
+            "200ms",
+            "--lateness",
+            PATIENCE,
+        ],
     );
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(

@@ -22,7 +22,8 @@ struct Job {
 
 /// Runs a job that must exit with `code`. The tolerance allows for a busy machine.
 fn ci(user: &User, options: &str, script: &str, code: i32) -> Job {
-    let options = format!("ci --output out --probes 5 --tolerance 0%,19ms --lab {options} -- sh -ec");
+    let options =
+        format!("ci --output out --probes 5 --tolerance 0%,19ms --lab {options} -- sh -ec");
     let arguments: Vec<&str> = options.split(' ').chain([script]).collect();
     let output = user.run(&arguments);
     assert_eq!(output.status.code(), Some(code), "{}", describe(&output));

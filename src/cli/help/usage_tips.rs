@@ -24,7 +24,10 @@ const SYNONYMS: &[(&[&str], &[&str])] = &[
     (&["--background", "--daemon", "-d"], &["detach"]),
     (&["--bidirectional", "--symmetric"], &["both"]),
     (&["--port"], &["listen"]),
-    (&["--save", "--out", "--output", "-o", "-w"], &["output", "csv"]),
+    (
+        &["--save", "--out", "--output", "-o", "-w"],
+        &["output", "csv"],
+    ),
     (&["--format"], &["to", "json"]),
     (&["--within"], &["time-limit", "slo", "local-delay"]),
     (&["--delays", "-d"], &["matrix"]),

@@ -367,7 +367,9 @@ impl Suite<'_> {
             0,
         );
         self.run(
-            &format!("replay --every 2s @far.csv @cut.yaml --measure {TOLERANCE} --output @replayed"),
+            &format!(
+                "replay --every 2s @far.csv @cut.yaml --measure {TOLERANCE} --output @replayed"
+            ),
             0,
         );
         self.run("apply @cut.yaml --for 10m", 0);
