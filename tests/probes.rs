@@ -183,11 +183,14 @@ fn unroutable_probes_count_as_send_failures() {
         let reports = lab.measure(&[0], &order(2, nowhere, 3, Span::from_millis(1)));
         let report = reports[0].as_ref().unwrap();
         assert_eq!((report.sent.len(), report.refused), (3, 3));
+        let unroutable = report.first_refusal.as_ref().unwrap().unroutable;
+        assert_eq!(unroutable, "203.0.113.1".parse().ok());
         assert!(
             report
                 .first_refusal
-                .as_deref()
+                .as_ref()
                 .unwrap()
+                .message
                 .starts_with("203.0.113.1: Network is unreachable")
         );
     });

@@ -133,6 +133,9 @@ pub(super) fn run_apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result
 fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let json = args.json.beside_text();
     let mut selection = args.target.select(&args.kube)?;
+    if args.dry_run {
+        selection.prepare_dry_run();
+    }
     let keeps_delays = selection.keeps_delays();
     let delays = args.read_delays(&mut *selection, ConnectPurpose::Apply)?;
 

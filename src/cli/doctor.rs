@@ -11,6 +11,7 @@ use super::exit_codes::yes_or_no;
 use super::json_option::JsonOutputArgs;
 use super::output_formatting::json_instead;
 use super::terminal::{self, hanging};
+use longhaul_agent_client::Push;
 use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::{Message, texts};
@@ -53,7 +54,11 @@ pub(super) fn run(args: &DoctorArgs, out: &mut dyn Write) -> anyhow::Result<Exit
 
     let selection = longhaul_hosts::InventorySelection {
         inventory: super::testbed_selection::read_hosts(hosts, args.limit.as_deref())?,
-        push: args.push,
+        push: if args.push {
+            Push::CopyOnly
+        } else {
+            Push::Never
+        },
         interfaces: Vec::new(),
     };
     super::doctor_hosts::run(&selection, &args.json, out)

@@ -4,10 +4,12 @@ use std::path::PathBuf;
 use std::sync::OnceLock;
 
 use anyhow::{Context, ensure};
+use clap::builder::BoolishValueParser;
 use clap::{Arg, Args};
 
 use super::kube::{KubeArgs, KubeMatrixArgs};
 use super::shell_completion;
+use longhaul_agent_client::Push;
 use longhaul_agent_client::inventory::{Inventory, is_interface_name};
 use longhaul_compose::{ComposeFiles, ComposeSelector, MountedJob, compose};
 use longhaul_console::output;
@@ -88,9 +90,9 @@ pub(super) struct RemoteTestbedArgs {
     /// Use only the hosts of an Ansible inventory that match this pattern, such as 'edge:!bastion'
     #[arg(long, value_name = "PATTERN", requires = "hosts")]
     limit: Option<String>,
-    /// Copy the longhaul agent to hosts that do not have it
-    #[arg(long, requires = "hosts")]
-    push: bool,
+    /// Copy the longhaul agent to hosts that do not have it; with `no`, do not even upgrade one
+    #[arg(long, requires = "hosts", value_name = "yes|no", hide_possible_values = true, num_args = 0..=1, require_equals = true, default_missing_value = "yes", value_parser = BoolishValueParser::new())]
+    push: Option<bool>,
     /// Impair only these interfaces of the hosts, such as eth1,eth2 [default: all shared networks]
     #[arg(long, value_name = "NAME", requires = "hosts", value_delimiter = ',', value_parser = parse_interface)]
     interface: Vec<String>,
@@ -383,7 +385,11 @@ impl RemoteTestbedArgs {
         );
         Ok(Some(InventorySelection {
             inventory: inventory.clone(),
-            push: self.push && self.hosts.is_some(),
+            push: match self.push.filter(|_| self.hosts.is_some()) {
+                Some(true) => Push::Always,
+                Some(false) => Push::Never,
+                None => Push::IfNeeded,
+            },
             interfaces: self.interface.clone(),
         }))
     }
@@ -400,7 +406,11 @@ impl RemoteTestbedArgs {
         let limit = self.limit.as_ref().map_or_else(String::new, |pattern| {
             format!(" --limit {}", quoted(pattern))
         });
-        let push = if self.push { " --push" } else { "" };
+        let push = match self.push {
+            Some(true) => " --push",
+            Some(false) => " --push=no",
+            None => "",
+        };
         let interface = if self.interface.is_empty() {
             String::new()
         } else {

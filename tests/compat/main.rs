@@ -3,9 +3,10 @@
 #![allow(clippy::unwrap_used)]
 
 mod files;
+mod host_state;
+mod json_fields;
 mod managers;
 mod options;
-mod recorded;
 mod release_folder;
 mod rules;
 mod v0_2;

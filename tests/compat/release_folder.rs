@@ -10,7 +10,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::files::copy;
-use crate::recorded::missing;
+use crate::json_fields::missing;
 use crate::v0_2::text;
 
 /// A temporary directory with copies of the fixtures of a release.

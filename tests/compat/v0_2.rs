@@ -12,7 +12,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::files::copy;
-use crate::recorded::missing;
+use crate::json_fields::missing;
 use crate::release_folder::Folder;
 
 const FIRST_TRIAL: &str = "trials/p0-t0-r0-s0";

@@ -16,7 +16,7 @@ use longhaul_rescheduler::moves::{Phase, PodMove};
 use serde_json::{Value, json};
 
 use crate::files::copy;
-use crate::recorded::missing;
+use crate::json_fields::missing;
 use crate::release_folder::{Folder, contents, read};
 use crate::v0_2::{assert_same_fields, text};
 

@@ -7,7 +7,7 @@ use longhaul_core::storage::output_directory::{OutputCommand, made_by};
 use longhaul_harness::{fixtures, programs, skip_without_namespaces};
 use serde_json::Value;
 
-use crate::recorded::missing;
+use crate::json_fields::missing;
 use crate::release_folder::{Folder, read};
 use crate::v0_2::{assert_same_fields, text};
 

@@ -8,7 +8,7 @@ use std::path::Path;
 use longhaul_harness::{fixtures, programs, skip_without_namespaces};
 use serde_json::Value;
 
-use crate::recorded::missing;
+use crate::json_fields::missing;
 use crate::release_folder::{Folder, read};
 use crate::v0_2::text;
 

@@ -6,7 +6,7 @@
 use longhaul_harness::skip_without_namespaces;
 use serde_json::Value;
 
-use crate::recorded::missing;
+use crate::json_fields::missing;
 use crate::release_folder::{Folder, read};
 use crate::v0_2::text;
 

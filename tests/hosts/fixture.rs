@@ -4,7 +4,7 @@
 //! logs in only its own user, needs no privilege-separation user, and passes on the capabilities
 //! that the namespace grants.
 
-// The tests of earlier releases include this file from another folder.
+// The test of the last release includes this file from another folder.
 #[path = "running.rs"]
 mod running;
 

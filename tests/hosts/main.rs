@@ -10,6 +10,9 @@ mod drift;
 mod failures;
 mod fixture;
 mod fleets;
+#[allow(dead_code)] // `compat` uses the rest.
+#[path = "../compat/json_fields.rs"]
+mod json_fields;
 mod layouts;
 mod life;
 mod lists;
@@ -18,9 +21,6 @@ mod missing;
 mod names;
 mod networks;
 mod programs;
-#[allow(dead_code)] // `compat` uses the rest.
-#[path = "../compat/recorded.rs"]
-mod recorded;
 mod recording;
 mod refresh;
 mod refresh_loop;

@@ -6,7 +6,7 @@ use longhaul_harness::{fixtures, programs};
 use serde_json::Value;
 
 use crate::fixture::in_own_namespaces;
-use crate::recorded::missing;
+use crate::json_fields::missing;
 use crate::site::{Layout, Site};
 
 fn stored(name: &str) -> String {

@@ -118,6 +118,7 @@ impl Testbed for Connection<'_> {
                     Response::Applied(ApplyOutcome {
                         backend: Backend::Userspace,
                         reason: String::new(),
+                        has_caveats: false,
                         operations: 1,
                     })
                 }

@@ -154,6 +154,9 @@ pub(super) fn run(mut args: ReplayArgs, out: &mut dyn Write) -> anyhow::Result<E
         super::unused_inputs::warn(&warning);
     }
     if let Some(selection) = &mut selection {
+        if args.dry_run {
+            selection.prepare_dry_run();
+        }
         leave_out_new_nodes(
             &mut **selection,
             &loaded.names(),

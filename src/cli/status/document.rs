@@ -73,7 +73,7 @@ fn node_document(status: &Result<NodeStatus, String>, nodes: &[Node]) -> Value {
             "paths": status.row.paths.iter().map(|path| path_document(path, nodes)).collect::<Vec<_>>(),
             "downlink": status.row.downlink.as_ref().map(|downlink| downlink.link.to_string()),
             "exclusions": status.row.exclusions,
-            "differences": status.differences,
+            "differences": status.differences.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "restarts": status.restarts,
             "traffic": status.traffic,
             "lateness": LatenessReport::from_statuses([status]).document(),

@@ -3,6 +3,7 @@
 use comfy_table::ColumnConstraint;
 
 use crate::cli::output_formatting;
+use longhaul_agent::difference::Difference;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_console::output;
 use longhaul_core::message::Message;
@@ -56,13 +57,13 @@ pub(super) fn closing(
     messages
 }
 
-/// Repeats the first difference if it has a remedy, which follows a semicolon.
+/// Repeats the first difference if it has a remedy.
 fn next_step(statuses: &[Result<NodeStatus, String>]) -> Option<String> {
     let first = statuses
         .iter()
         .flatten()
         .find_map(|status| status.differences.first())?;
-    Some(if first.contains("; ") {
+    Some(if first.has_remedy() {
         format!("drift: {first}")
     } else {
         "try: `longhaul apply` with the same file, which restores the delays and removes all rules"
@@ -158,8 +159,9 @@ fn with_restarts(differences: String, restarts: &[String]) -> String {
     }
 }
 
-fn differences(all: &[String]) -> String {
-    match all {
+fn differences(all: &[Difference]) -> String {
+    let all: Vec<String> = all.iter().map(ToString::to_string).collect();
+    match all.as_slice() {
         [] => "none".to_owned(),
         few if few.len() <= SHOWN_DIFFERENCES => few.join("; "),
         many => format!(
@@ -183,7 +185,9 @@ mod tests {
             (2, &[], "add 1; add 2"),
             (26, &[], "26: add 1; add 2; …"),
         ] {
-            let list: Vec<String> = (1..=count).map(|number| format!("add {number}")).collect();
+            let list: Vec<_> = (1..=count)
+                .map(|number| Difference::KernelObject(format!("add {number}")))
+                .collect();
             let restarts: Vec<String> = restarts.iter().map(ToString::to_string).collect();
             assert_eq!(with_restarts(differences(&list), &restarts), expected);
         }

@@ -12,9 +12,7 @@ mod lease;
 mod lock;
 mod node;
 mod panic;
-#[path = "../../../../tests/compat/recorded.rs"]
-mod recorded;
 mod refusal;
 mod replay;
 mod session;
-mod versions;
+mod takeover;

@@ -38,7 +38,7 @@ fn stops_keeper_and_removes_state() {
     assert!(output.ends_with(NOTHING), "{output}");
     node.assert_clear();
     let expected = "error: the agent was stopped by `longhaul panic`\n";
-    assert_eq!(session.end(), (Some(2), expected.to_owned()));
+    assert_eq!(session.end(), (Some(3), expected.to_owned()));
     assert_eq!(panic(&node, &[], 0), NOTHING);
 }
 

@@ -180,8 +180,8 @@ fn session_survives_malformed_requests() {
         let answer = session.next().unwrap();
         assert_eq!(answer["id"], id, "{answer}");
         let actual = answer["response"]["failed"]["message"].to_string();
-        let expected = format!("\"the request cannot be read: {message}");
-        assert!(actual.starts_with(&expected), "{actual}");
+        let expected = format!("use the same version on both ends: {message}");
+        assert!(actual.contains(&expected), "{actual}");
     }
     // Existing rules are not written again.
     let again = session.ask(&row(30, 2));

@@ -49,14 +49,21 @@ pub fn choose_with(
     for deviation in deviations {
         reason = format!("{reason}; {deviation}");
     }
-    if row
-        .paths
-        .iter()
-        .any(|path| path.impairment.escapes_seed_in_netem())
-    {
+    if escapes_seed(row) {
         reason = format!("{reason}; {SEED_CAVEAT}");
     }
     Ok((backend, reason))
+}
+
+/// Returns `true` if [`choose_with`] adds caveats to the reason for netem.
+pub fn has_netem_caveats(row: &Row, change: Option<NetemDeviation>) -> bool {
+    change.is_some() || !NetemDeviation::in_row(row).is_empty() || escapes_seed(row)
+}
+
+fn escapes_seed(row: &Row) -> bool {
+    row.paths
+        .iter()
+        .any(|path| path.impairment.escapes_seed_in_netem())
 }
 
 impl ShapingError {

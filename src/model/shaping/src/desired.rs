@@ -309,7 +309,7 @@ fn netem(
     for (pattern, selector) in &patterns {
         match impairments.get(selector).cloned().flatten() {
             Some(_) if by_receiver.contains(selector) => {
-                targets.insert(*pattern, Some(FilterTarget::Detour(None)));
+                targets.insert(*pattern, Some(FilterTarget::Detour));
             }
             Some(mut impairment) => {
                 // The option makes no difference to netem, so it needs no class of its own.
@@ -378,7 +378,7 @@ fn line_behind_netem(
     let targets: PatternTargets = patterns
         .iter()
         .filter(|(_, selector)| captured[selector])
-        .map(|(pattern, _)| (*pattern, Some(FilterTarget::Detour(None))))
+        .map(|(pattern, _)| (*pattern, Some(FilterTarget::Detour)))
         .collect();
     for (key, setting) in list(&targets)? {
         state.insert(KernelObjectKey::Classify(key), setting);
@@ -415,7 +415,7 @@ fn userspace(
             state.extend(catches(&captured, current));
             state.insert(
                 KernelObjectKey::Program,
-                KernelObjectConfig::Rule(FilterTarget::Detour(None)),
+                KernelObjectConfig::Rule(FilterTarget::Detour),
             );
         }
         CaptureKind::Filters => {
@@ -465,10 +465,7 @@ fn capture(
 ) -> Result<(), ShapingError> {
     let mut targets = PatternTargets::new();
     for (pattern, selector) in patterns {
-        targets.insert(
-            *pattern,
-            captured[selector].then_some(FilterTarget::Detour(None)),
-        );
+        targets.insert(*pattern, captured[selector].then_some(FilterTarget::Detour));
     }
     state.insert(KernelObjectKey::Clsact, KernelObjectConfig::Present);
     for (key, config) in capture_list(&targets)? {

@@ -152,15 +152,12 @@ fn leaves_of(state: &KernelState) -> BTreeMap<ClassId, NetemOptions> {
 }
 
 /// Returns the HTB class that each packet pattern is currently assigned to, according to the
-/// classifier and capture filters.
+/// classifier.
 fn class_of_pattern(state: &KernelState) -> BTreeMap<FilterPattern, ClassId> {
     let mut classes = BTreeMap::new();
     for (key, setting) in state.iter() {
-        if let KernelObjectKey::Classify(FilterKey::Rule(_, pattern, _))
-        | KernelObjectKey::Capture(FilterKey::Rule(_, pattern, _)) = key
-            && let KernelObjectConfig::Rule(
-                FilterTarget::Class(class) | FilterTarget::Detour(Some(class)),
-            ) = setting
+        if let KernelObjectKey::Classify(FilterKey::Rule(_, pattern, _)) = key
+            && let KernelObjectConfig::Rule(FilterTarget::Class(class)) = setting
         {
             classes.insert(*pattern, *class);
         }

@@ -35,9 +35,8 @@ pub enum KernelObjectConfig {
 pub enum FilterTarget {
     /// Assign packets to this HTB class. Used by filter rules on longhaul's device.
     Class(ClassId),
-    /// Redirect packets to longhaul's device. Used by filter rules on the node's interface. Rules
-    /// of earlier releases also store an HTB class in the packet's priority.
-    Detour(Option<ClassId>),
+    /// Redirect packets to longhaul's device. Used by filter rules on the node's interface.
+    Detour,
     /// A target that longhaul did not create. Only occurs in state read from the kernel.
     Elsewhere,
 }

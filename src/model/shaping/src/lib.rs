@@ -59,7 +59,7 @@ mod topology;
 mod u32_hash_table;
 
 pub use access_link::{AccessLink, Downlink};
-pub use backend_choice::{choose_for, choose_with};
+pub use backend_choice::{choose_for, choose_with, has_netem_caveats};
 pub use capture_rules::{
     CaptureAction, CaptureDecision, CapturePrefix, CaptureRuleKey, PortDecisions, RuleSetId,
 };

@@ -251,7 +251,7 @@ mod tests {
             .collect();
         patterns(&selectors)
             .into_keys()
-            .map(|pattern| (pattern, Some(FilterTarget::Detour(None))))
+            .map(|pattern| (pattern, Some(FilterTarget::Detour)))
             .collect()
     }
 
@@ -311,7 +311,7 @@ mod tests {
     fn more_specific_rule_is_tried_first() {
         let [site, ssh]: [FilterPattern; 2] = ["10.0.0.0/24", "10.0.0.0/24 tcp"]
             .map(|text| *rules([text]).first_key_value().unwrap().0);
-        let targets = PatternTargets::from([(site, Some(FilterTarget::Detour(None))), (ssh, None)]);
+        let targets = PatternTargets::from([(site, Some(FilterTarget::Detour)), (ssh, None)]);
         let objects = describe(list(&targets).unwrap()).split_off(3);
         let expected = [
             "exclusion of 10.0.0.0/24 protocol 6",

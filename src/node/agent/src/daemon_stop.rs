@@ -51,7 +51,7 @@ pub(crate) fn evict(held: &HeldLock, dry_run: bool) -> Result<String, DaemonStop
             holder.keeper, holder.testbed, holder.user, holder.since
         )
     });
-    // Ask the keeper to exit even if it gave no description, as it may be a newer version.
+    // Ask the keeper to exit even if it gave no description, as it may be of another version.
     let has_ended = !dry_run && end(held);
     match description {
         Some(keeper) if dry_run => return Ok(format!("would stop: {keeper}")),

@@ -2,10 +2,12 @@
 //! interrupting the delays.
 
 use std::io::{self, BufRead, BufReader, Read};
-use std::net::{IpAddr, Ipv4Addr};
 use std::os::unix::net::UnixStream;
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+use serde_json::Value;
 
 use super::handshake::{HandshakeReply, HandshakeRequest, InterfaceOwner, UnexpectedReply};
 use super::interface_lock;
@@ -13,27 +15,27 @@ use super::interim_process::{InterimProcess, InterimProcessError};
 use super::join::{DaemonConnectError, ask, join};
 use super::keeper::{DaemonConfig, HostKernel};
 use super::line_io::write_json;
-use super::protocol::{RequestMessage, ResponseMessage};
-use crate::protocol::{ReplayPhase, Request, Response};
-use longhaul_core::units::Delay;
-use longhaul_shaping::{Backend, BackendChoice, Impairment, Row, RowPath};
+use super::predecessor::PredecessorState;
+use super::protocol::{Request, RequestMessage, ResponseMessage};
+use longhaul_shaping::BackendChoice;
 
+/// Timeout for a response, and the lease of the session that waits for the queues to drain.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum UpgradeError {
     #[error(
         "cannot replace the agent while another command is using {0}; try again when that command \
-         has finished"
+         has finished, or end it and the delays with `longhaul panic`"
     )]
     InUse(String),
     #[error(
         "cannot replace the agent while a replay is running on {0}; try again when the replay has \
-         finished"
+         finished, or end it with `longhaul panic`"
     )]
     Replaying(String),
-    #[error("the agent of interface {0} did not report its delays")]
-    NoStatus(String),
+    #[error("cannot read the delays of the running agent: {0}; end it with `longhaul panic`")]
+    Unreadable(serde_json::Error),
     #[error("the delays of {interface} could not be reapplied: {why}")]
     Reapply { interface: String, why: Box<Self> },
     #[error("cannot replace the agent daemon: {0}")]
@@ -49,69 +51,46 @@ pub(super) enum UpgradeError {
     Interim(#[from] InterimProcessError),
 }
 
-/// Replaces the interface's daemon with a new one that has the same impairments and expiry time. A
-/// temporary process delays packets in between. Does nothing unless there are detached delays,
-/// which outlive their session.
+/// Replaces the interface's keeper with a new one that has the same impairments, rules, members
+/// and ends. A temporary process delays packets in between.
 pub(super) fn renew(config: &DaemonConfig, host: &mut dyn HostKernel) -> Result<(), UpgradeError> {
     let interface = &config.interface;
-    // If another testbed owns the interface, joining reports that later.
-    let Some(holder) = holder(config)?.filter(|holder| holder.testbed == config.testbed) else {
+    let Some(holder) = holder(config)? else {
         return Ok(());
     };
-    if holder.sessions > 0 {
+    let ends_at = Instant::now()
+        + holder
+            .detached_seconds
+            // The keeper rounds down.
+            .map_or(Duration::ZERO, |seconds| Duration::from_secs(seconds + 1));
+
+    // The keeper refuses another testbed.
+    let mut old = BlockingSession::join(config, host)?;
+    let by = "an upgrade of the agent".to_owned();
+    if holder.sessions > 0 || old.ask(Request::Reserve { by })? != "reserved" {
         return Err(UpgradeError::InUse(interface.clone()));
     }
-    let Some(seconds) = holder.detached_seconds else {
-        return Ok(());
-    };
-    let Response::Status(status) = BlockingSession::join(config, host)?.ask(Request::Status)?
-    else {
-        return Err(UpgradeError::NoStatus(interface.clone()));
-    };
-    if let Some(ReplayPhase::Armed | ReplayPhase::Running) =
-        status.replay.map(|replay| replay.phase)
-    {
+    let state =
+        PredecessorState::read(&old.ask(Request::Status)?).map_err(UpgradeError::Unreadable)?;
+    if state.is_replaying() {
         return Err(UpgradeError::Replaying(interface.clone()));
     }
+    let Some(backend) = state.backend() else {
+        return end(config);
+    };
 
     host.probe_early();
-    let backend = match status.backend {
-        Some(Backend::Netem) => BackendChoice::Netem,
-        Some(Backend::Userspace) => BackendChoice::Userspace,
-        None => return replace(config, host, seconds, None),
-    };
-    let interim = InterimProcess::start(host, &status.row)?;
-    let apply = Request::Apply {
-        row: status.row,
-        backend,
-    };
-    let replaced = drain(config, host, &interim, backend)
-        .and_then(|()| replace(config, host, seconds, Some(apply)));
-    let ended = interim.end(host);
-    replaced.and(ended.map_err(UpgradeError::from))
-}
-
-/// Stops the keeper and starts another one, which executes `apply` and keeps the delays for
-/// `seconds`.
-fn replace(
-    config: &DaemonConfig,
-    host: &mut dyn HostKernel,
-    seconds: u64,
-    apply: Option<Request>,
-) -> Result<(), UpgradeError> {
-    end(config)?;
-    let mut session = BlockingSession::join(config, host)?;
-    if let Some(apply) = apply {
-        session.ask(apply).map_err(|why| UpgradeError::Reapply {
-            interface: config.interface.clone(),
+    let settings = state.settings().cloned().unwrap_or_default();
+    let interim = InterimProcess::start(host, &state.row, &settings)?;
+    let replaced = drain(&mut old, &state, interim.longest).and_then(|()| {
+        end(config)?;
+        restore(config, host, &state, backend, ends_at).map_err(|why| UpgradeError::Reapply {
+            interface: interface.clone(),
             why: Box::new(why),
-        })?;
-    }
-    session
-        .ask(Request::Detach {
-            seconds: seconds.max(1),
         })
-        .map(|_| ())
+    });
+    let ended = interim.end(host, &settings);
+    replaced.and(ended.map_err(UpgradeError::from))
 }
 
 /// Waits until the old keeper has no queued packets, as it would send them early or drop them on
@@ -120,29 +99,32 @@ fn replace(
 /// The old keeper's filters see no packets once the interim process runs. Its capture program runs
 /// before the interim's filters, but lets packets pass once its row selects none.
 fn drain(
-    config: &DaemonConfig,
-    host: &mut dyn HostKernel,
-    interim: &InterimProcess,
-    backend: BackendChoice,
+    old: &mut BlockingSession,
+    state: &PredecessorState,
+    longest: Duration,
 ) -> Result<(), UpgradeError> {
-    sleep(interim.longest);
-    BlockingSession::join(config, host)?.ask(Request::Apply {
-        row: idle_row(),
-        backend,
-    })?;
-    sleep(interim.longest);
+    sleep(longest);
+    old.ask(state.idle_request())?;
+    sleep(longest);
     Ok(())
 }
 
-/// Returns a row that selects no packet. An empty one would end the delay line, which then sends
-/// its queued packets at once.
-fn idle_row() -> Row {
-    let unspecified = IpAddr::V4(Ipv4Addr::UNSPECIFIED).into();
-    let impairment = Impairment::delay(Delay::from_millis(1));
-    Row {
-        paths: vec![RowPath::to(&[unspecified], impairment)],
-        ..Row::default()
+/// Starts a keeper with `state`. Its network lasts until `ends_at`, and its rules keep their ends.
+fn restore(
+    config: &DaemonConfig,
+    host: &mut dyn HostKernel,
+    state: &PredecessorState,
+    backend: BackendChoice,
+    ends_at: Instant,
+) -> Result<(), UpgradeError> {
+    let mut new = BlockingSession::join(config, host)?;
+    if let Some(settings) = state.settings() {
+        new.ask(Request::Configure(Box::new(settings.clone())))?;
     }
+    let row = state.row.clone();
+    new.ask(Request::Apply { row, backend })?;
+    let seconds = ends_at.saturating_duration_since(Instant::now()).as_secs();
+    new.ask(Request::Detach { seconds }).map(drop)
 }
 
 /// Returns the description of the interface's keeper, if there is one.
@@ -184,12 +166,16 @@ struct BlockingSession(BufReader<UnixStream>);
 
 impl BlockingSession {
     fn join(config: &DaemonConfig, host: &mut dyn HostKernel) -> Result<Self, UpgradeError> {
-        let stream = join(config, host)?;
+        let config = DaemonConfig {
+            lease: TIMEOUT,
+            ..config.clone()
+        };
+        let stream = join(&config, host)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
         Ok(Self(BufReader::new(stream)))
     }
 
-    fn ask(&mut self, request: Request) -> Result<Response, UpgradeError> {
+    fn ask(&mut self, request: impl Serialize) -> Result<Value, UpgradeError> {
         write_json(
             self.0.get_mut(),
             &RequestMessage {
@@ -200,11 +186,11 @@ impl BlockingSession {
         )?;
         let mut answer = String::new();
         self.0.read_line(&mut answer)?;
-        let answer: ResponseMessage<Response> =
+        let answer: ResponseMessage<Value> =
             longhaul_core::json::from_str(&answer).map_err(io::Error::from)?;
-        match answer.response {
-            Response::Failed(why) => Err(UpgradeError::Rejected(why.message)),
-            response => Ok(response),
+        match answer.response["failed"]["message"].as_str() {
+            Some(why) => Err(UpgradeError::Rejected(why.to_owned())),
+            None => Ok(answer.response),
         }
     }
 }

@@ -1,24 +1,17 @@
 //! The handshake between a session's client process and the keeper (the agent's daemon): one line
 //! in each direction.
 //!
-//! Its protocol number is separate from that of sessions. Keeper and worker need none, because the
-//! worker is a fork of its keeper.
+//! It is the same in all releases, as the client only relays lines, and `panic` must end any keeper.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::peer_version::ProtocolRange;
 use super::protocol::read_if;
+use super::request_failure::FailureCode;
 
-/// The handshake version that the agent's daemon accepts in every release. A client that needs
-/// another version must first send [`HandshakeRequest::Who`] to query the supported range.
+/// The version of the handshake, which is independent of the protocol of sessions.
 pub(crate) const PROTOCOL: u32 = 1;
-
-pub(crate) const SUPPORTED: ProtocolRange = ProtocolRange {
-    oldest: 1,
-    newest: PROTOCOL,
-};
 
 /// The first line that a client sends to the keeper (the agent's daemon).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +50,8 @@ pub(crate) struct UnexpectedReply(pub(crate) Box<HandshakeReply>);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CloseMessage {
     pub farewell: String,
+    #[serde(default)]
+    pub code: FailureCode,
 }
 
 impl CloseMessage {
@@ -80,9 +75,6 @@ pub(crate) struct InterfaceOwner {
     pub sessions: usize,
     /// Remaining lifetime of delays that outlive their session, in seconds.
     pub detached_seconds: Option<u64>,
-    /// The handshake versions that the keeper supports.
-    #[serde(default)]
-    pub greetings: ProtocolRange,
 }
 
 impl InterfaceOwner {
@@ -127,7 +119,6 @@ mod tests {
             guardian: Some(4712),
             sessions: 0,
             detached_seconds: Some(90),
-            greetings: SUPPORTED,
         };
         assert_eq!(
             holder.refusal(),

@@ -1,13 +1,10 @@
-//! The `hold` request of session protocol 6, which marks a node as in use by one command.
+//! The `hold` request, which marks a node as in use by one command.
 //!
 //! A hold lasts until its session ends. It only makes other `hold` requests fail, so commands that
 //! are meant to act on held delays (`set`, `clear`, `panic`) keep working. The agent's daemon
 //! answers with `reserved` or `taken`.
 
 use serde::{Deserialize, Serialize};
-
-/// The first protocol version that supports the `hold` request.
-pub const PROTOCOL: u32 = 6;
 
 /// A command or cluster object that keeps delays in place.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use std::io::BufReader;
 use std::os::fd::BorrowedFd;
 use std::os::unix::net::UnixStream;
 
-use super::kernel_node::{KernelNode, RuleTimer, links};
+use super::kernel_node::{Exemptions, KernelNode, RuleTimer, links};
 use crate::host_protocol::{HostSettings, ROUTED_INTERFACES};
 use crate::keeper::{CleanupError, HostKernel};
 use crate::privilege;
@@ -53,11 +53,11 @@ impl LinuxHostKernel {
         self.interface == ALL_INTERFACES || self.interface == ROUTED_INTERFACES
     }
 
-    fn links(&self) -> Vec<Link> {
+    fn links(&self, settings: &HostSettings) -> Vec<Link> {
         let found = Connection::open().and_then(|mut kernel| {
             let mut found = links(&mut kernel, &self.interface)?;
             if self.interface == ROUTED_INTERFACES {
-                for name in &self.settings.interfaces {
+                for name in &settings.interfaces {
                     found.extend(links(&mut kernel, name)?);
                 }
             }
@@ -83,9 +83,13 @@ impl HostKernel for LinuxHostKernel {
     fn prepare(&mut self) -> anyhow::Result<()> {
         // Probing needs privileges that are dropped below.
         let abilities = self.probed.take().unwrap_or_else(tc::abilities::probe);
-        self.abilities = Some(self.links().iter().fold(abilities, |abilities, link| {
-            tc::beside_others(&link.name, abilities)
-        }));
+        self.abilities = Some(
+            self.links(&self.settings)
+                .iter()
+                .fold(abilities, |abilities, link| {
+                    tc::beside_others(&link.name, abilities)
+                }),
+        );
         // Without a monitor, changes are detected at the next status request.
         self.monitor = LinkMonitor::open_with_traffic_control().ok();
         privilege::reduce()
@@ -131,20 +135,39 @@ impl HostKernel for LinuxHostKernel {
         }
     }
 
-    fn stand_in(&mut self, row: &Row, meanwhile: &mut dyn FnMut(Delay)) -> Result<(), TcError> {
-        let interim = InterimLine::start(&self.interface, row)?;
-        meanwhile(interim.longest());
-        interim.end()
+    fn stand_in(
+        &mut self,
+        row: &Row,
+        settings: &HostSettings,
+        meanwhile: &mut dyn FnMut(Delay),
+    ) -> Result<(), TcError> {
+        let mut lines = Vec::new();
+        for link in self.links(settings) {
+            let row = Exemptions::new(&link.name, settings).apply(row.clone());
+            lines.push(InterimLine::start(&link.name, &row)?);
+        }
+        meanwhile(
+            lines
+                .iter()
+                .map(InterimLine::longest)
+                .max()
+                .unwrap_or_default(),
+        );
+        InterimLine::end_all(lines)
     }
 
-    fn tidy(&mut self) -> Result<(), TcError> {
-        tc::tidy(&self.interface)
+    fn tidy(&mut self, settings: &HostSettings) -> Result<(), TcError> {
+        let links = self.links(settings);
+        links.iter().try_for_each(|link| tc::tidy(&link.name))
     }
 
     fn index(&mut self) -> Option<u32> {
         // Combines the indexes of several interfaces, so that the result changes when one is added
         // or removed.
-        let indexes = self.links().into_iter().map(|link| link.index);
+        let indexes = self
+            .links(&self.settings)
+            .into_iter()
+            .map(|link| link.index);
         self.index = indexes.reduce(|sum, index| sum.rotate_left(11) ^ index);
         self.index
     }

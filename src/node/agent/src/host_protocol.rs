@@ -7,15 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use longhaul_shaping::PacketSelector;
 
-/// The first protocol version that has these messages, and whose agents end temporary rules.
-pub const PROTOCOL: u32 = 10;
-
 /// The interface name that means those of [`HostSettings::interfaces`]. No real name has a colon.
 pub const ROUTED_INTERFACES: &str = "auto:routes";
-
-/// The difference that an agent without privileges reports while another user's keeper runs.
-pub const HIDDEN_KEEPER: &str =
-    "a privileged agent may be impairing this host; log in as root to see how";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -38,9 +31,6 @@ pub struct Survey {
     /// True if the keeper belongs to a login, with which systemd may end it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_in_login: bool,
-    /// False up to version 0.6.0, whose delay line bypasses every root qdisc.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub uses_root_qdisc: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,6 +5,7 @@ use std::io::{self, BufRead, BufReader, PipeReader, PipeWriter, Read, Write};
 use std::os::fd::AsRawFd;
 use std::time::Duration;
 
+use super::host_protocol::HostSettings;
 use super::keeper::HostKernel;
 use super::process_control::{
     ProcessHandle, close_all_but, fork_off, leave_starter, outlast_signals, set_name,
@@ -45,12 +46,16 @@ pub(super) struct InterimProcess {
 impl InterimProcess {
     /// Starts the interim process and waits until it has applied `row`. The interim process also
     /// exits if the caller is killed.
-    pub(super) fn start(host: &mut dyn HostKernel, row: &Row) -> Result<Self, InterimProcessError> {
+    pub(super) fn start(
+        host: &mut dyn HostKernel,
+        row: &Row,
+        settings: &HostSettings,
+    ) -> Result<Self, InterimProcessError> {
         let (read_status, status) = io::pipe()?;
         let (until, lifeline) = io::pipe()?;
         let pid = fork_off(|| {
             close_all_but(&[status.as_raw_fd(), until.as_raw_fd()]);
-            interim_main(host, row, &status, &until)
+            interim_main(host, row, settings, &status, &until)
         });
         drop((status, until));
         let process = ProcessHandle::open(pid?)?;
@@ -64,6 +69,8 @@ impl InterimProcess {
             });
         }
         process.end(EXIT_TIMEOUT);
+        // The interfaces before the failed one would lose their packets.
+        host.tidy(settings).map_err(InterimProcessError::Tidy)?;
         Err(if line.is_empty() {
             InterimProcessError::Exited
         } else {
@@ -73,10 +80,14 @@ impl InterimProcess {
 
     /// Stops the interim process once the new daemon has taken over, and waits until its queued
     /// packets have been sent.
-    pub(super) fn end(self, host: &mut dyn HostKernel) -> Result<(), InterimProcessError> {
+    pub(super) fn end(
+        self,
+        host: &mut dyn HostKernel,
+        settings: &HostSettings,
+    ) -> Result<(), InterimProcessError> {
         drop(self.lifeline);
         self.process.end(self.longest + EXIT_TIMEOUT);
-        host.tidy().map_err(InterimProcessError::Tidy)
+        host.tidy(settings).map_err(InterimProcessError::Tidy)
     }
 }
 
@@ -85,13 +96,14 @@ impl InterimProcess {
 fn interim_main(
     host: &mut dyn HostKernel,
     row: &Row,
+    settings: &HostSettings,
     mut status: &PipeWriter,
     mut until: &PipeReader,
 ) -> i32 {
     set_name("lh-interim");
     outlast_signals();
     leave_starter().or_log("cannot detach the interim line");
-    let outcome = host.stand_in(row, &mut |longest| {
+    let outcome = host.stand_in(row, settings, &mut |longest| {
         let _ = writeln!(status, "{}", longest.as_nanos());
         let _ = until.read_to_end(&mut Vec::new());
     });

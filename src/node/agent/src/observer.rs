@@ -10,6 +10,7 @@ use std::time::Duration;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 
+use crate::difference::Difference;
 use crate::interface_lock::{HeldLock, SocketPeer};
 use crate::kernel_node::find_place;
 use crate::prober::interrupt;
@@ -85,9 +86,7 @@ impl NodeControl for Observer {
             .map_err(|error| format!("cannot look for other agents: {error}"))?;
         let mut status = NodeStatus::default();
         if !locks.is_empty() || has_device() {
-            status
-                .differences
-                .push(crate::host_protocol::HIDDEN_KEEPER.to_owned());
+            status.differences.push(Difference::HiddenKeeper);
         }
         Ok(status)
     }

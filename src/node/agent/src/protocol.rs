@@ -2,20 +2,18 @@
 //!
 //! There is no listening port. The client spawns the session, and the node is cleared when it ends.
 //!
-//! The protocol is used between different versions. New request fields are omitted when they have
-//! their default value, so that earlier agents can still parse the request. New response fields
-//! have a default. Each new request has a protocol number in [`Request::protocol`].
+//! Any change to these messages needs a new [`PROTOCOL`](crate::peer_version::PROTOCOL). The request
+//! `hello` and the version in its response keep their form, so that a client can detect that.
 
 use std::net::IpAddr;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::protocol_range::ProtocolRange;
+use super::difference::Difference;
 use super::replay_steps::ReplaySteps;
 use super::request_failure::RequestFailure;
-use super::row_protocol::row_protocol;
-use crate::host_protocol::{self, HostSettings, MemberStatus, Survey, SurveyRequest};
+use crate::host_protocol::{HostSettings, MemberStatus, Survey, SurveyRequest};
 use longhaul_core::log::{LogLine, Verbosity};
 use longhaul_core::units::Span;
 use longhaul_measure::{
@@ -30,7 +28,7 @@ pub struct RequestMessage<T> {
     /// The request ID, chosen by the client and echoed in the response.
     pub id: u64,
     pub request: T,
-    /// Asks for the lines that the request logs. Agents before 0.6.0 ignore this.
+    /// Asks for the lines that the request logs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log: Option<Verbosity>,
 }
@@ -96,14 +94,8 @@ impl HeartbeatMessage {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Request {
-    /// Requests the agent's version, addresses and capabilities. Sent only by clients of
-    /// [`FIRST_RELEASE`](super::peer_version::FIRST_RELEASE), which expect their own version in the
-    /// response.
+    /// Requests the agent's version, addresses and capabilities.
     Hello,
-    /// Equivalent to [`Request::Hello`], but sent by later versions.
-    Handshake {
-        protocols: ProtocolRange,
-    },
     /// Requests the agent's time once earlier measurements are done. Clients use it to measure the
     /// round trip.
     Ready,
@@ -181,47 +173,13 @@ pub enum Request {
     EndNetwork,
 }
 
-impl Request {
-    /// Returns the first protocol version that supports this request, or `None` if every version
-    /// supports it.
-    pub fn protocol(&self) -> Option<u32> {
-        match self {
-            Self::Hello
-            | Self::Ready
-            | Self::Status
-            | Self::Clear
-            | Self::Reserve { .. }
-            | Self::Release => None,
-            // Older agents would end the replay.
-            Self::Apply { row, .. } if row.has_replay_rules() => Some(row_protocol(row).max(8)),
-            // Older agents would not remember the row's `applied` field.
-            Self::Apply { row, .. } if row.applied.is_some() => Some(row_protocol(row).max(3)),
-            Self::Apply { row, .. } | Self::Compare { row, .. } => Some(row_protocol(row)),
-            Self::Replay(order) => Some(
-                order
-                    .steps
-                    .iter()
-                    .map(|step| row_protocol(step.change.row()))
-                    .fold(1, u32::max),
-            ),
-            Self::HandOver => Some(4),
-            Self::Survey(_) | Self::Configure(_) | Self::EndNetwork => {
-                Some(host_protocol::PROTOCOL)
-            }
-            Self::Handshake { .. } | Self::OpenSink { .. } | Self::SendLarge(_) => Some(2),
-            _ => Some(1),
-        }
-    }
-}
-
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Response {
-    /// The response to [`Request::Hello`] and [`Request::Handshake`].
+    /// The response to [`Request::Hello`].
     Hello {
         version: String,
-        #[serde(default)]
-        protocols: ProtocolRange,
+        protocol: u32,
         abilities: Box<KernelCapabilities>,
         /// The kernel's boot ID. Agents with the same one share a clock.
         boot: String,
@@ -296,6 +254,8 @@ pub struct InterfaceInfo {
 pub struct ApplyOutcome {
     pub backend: Backend,
     pub reason: String,
+    /// True if `reason` lists impairments that netem does not emulate exactly.
+    pub has_caveats: bool,
     /// Number of writes to the kernel or the delay line; 0 if nothing had to change.
     pub operations: usize,
 }
@@ -309,9 +269,8 @@ pub struct NodeStatus {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_backend_automatic: bool,
     pub row: Row,
-    /// Descriptions of missing and unexpected kernel objects; empty if the kernel has the desired
-    /// state.
-    pub differences: Vec<String>,
+    /// Empty if the node is in its desired state.
+    pub differences: Vec<Difference>,
     /// The backend's packet counters; `None` when nothing is applied.
     pub traffic: Option<BackendCounters>,
     /// The late packets of all delay lines since the agent started, including cleared ones.
@@ -386,7 +345,6 @@ pub struct BackendCounters {
     pub cut_wait_ns: Option<u64>,
     /// Packets that left the user-space delay line more than a millisecond late, because the
     /// machine was too busy. netem does not report this.
-    #[serde(default)]
     pub late: u64,
 }
 
@@ -467,7 +425,6 @@ pub struct ReplayResumption {
     /// future.
     pub start_realtime_ns: u64,
     /// The last apply request before the replay started, if any.
-    #[serde(default)]
     pub before: Option<Request>,
     /// The replay's interruptions so far. The last one ends with this request.
     pub gaps: Vec<ReplayGap>,

@@ -7,17 +7,13 @@ use serde::{Deserialize, Serialize};
 use longhaul_core::sanitize::OneLine;
 use longhaul_measure::ProbeError;
 
-/// Prefix of the handshake error when the session's interface does not exist.
-pub const NO_INTERFACE: &str = "this host has no interface";
-
-/// The reason with which `longhaul panic` closes sessions.
-pub const STOPPED_BY_PANIC: &str = "the agent was stopped by `longhaul panic`";
+/// The exit code of a session that `longhaul panic` has closed.
+pub const EXIT_STOPPED: u8 = 3;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "WireFailure")]
 pub struct RequestFailure {
     pub message: String,
-    #[serde(skip_serializing_if = "FailureCode::is_other")]
+    #[serde(default, skip_serializing_if = "FailureCode::is_other")]
     pub code: FailureCode,
 }
 
@@ -28,11 +24,11 @@ pub enum FailureCode {
     /// The node was not ready by the replay's start time, which all nodes share. Retrying with a
     /// later start time may succeed.
     StartMissed,
-    /// The agent does not support the request, although another version might.
-    UnknownRequest,
-    /// Any other failure, including codes added by later versions.
+    /// The session's interface does not exist.
+    NoInterface,
+    /// `longhaul panic` has ended the keeper.
+    Stopped,
     #[default]
-    #[serde(other)]
     Other,
 }
 
@@ -44,18 +40,26 @@ impl FailureCode {
 }
 
 impl RequestFailure {
-    pub fn unknown_request(why: impl fmt::Display) -> Self {
-        let message = OneLine(format_args!("{UNKNOWN_REQUEST}: {why}")).to_string();
+    pub fn invalid_request(why: impl fmt::Display) -> Self {
+        let version = longhaul_core::program::version();
+        OneLine(format_args!(
+            "longhaul {version} cannot parse this request; use the same version on both ends: {why}"
+        ))
+        .to_string()
+        .into()
+    }
+
+    pub fn stopped() -> Self {
         Self {
-            message,
-            code: FailureCode::UnknownRequest,
+            message: "the agent was stopped by `longhaul panic`".to_owned(),
+            code: FailureCode::Stopped,
         }
     }
 
     /// Creates the error for a replay whose start time was missed by `late`.
     pub fn start_missed(late: impl fmt::Display) -> Self {
         Self {
-            message: format!("{START_MISSED} by {late}"),
+            message: format!("the common start was missed by {late}"),
             code: FailureCode::StartMissed,
         }
     }
@@ -93,66 +97,5 @@ impl From<&ProbeError> for RequestFailure {
 impl fmt::Display for RequestFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)
-    }
-}
-
-/// Message prefix of a missed replay start. Version 0.1.0 sends no failure codes, so they are
-/// derived from such prefixes.
-const START_MISSED: &str = "the common start was missed";
-const UNKNOWN_REQUEST: &str = "the request cannot be read";
-
-/// The serialized form of a failure, as sent by any agent version.
-#[derive(Deserialize)]
-struct WireFailure {
-    message: String,
-    code: Option<FailureCode>,
-}
-
-impl From<WireFailure> for RequestFailure {
-    fn from(written: WireFailure) -> Self {
-        let code = written.code.unwrap_or_else(|| match &written.message {
-            message if message.starts_with(START_MISSED) => FailureCode::StartMissed,
-            message if message.starts_with(UNKNOWN_REQUEST) => FailureCode::UnknownRequest,
-            _ => FailureCode::Other,
-        });
-        Self {
-            message: written.message,
-            code,
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use super::*;
-
-    #[test]
-    fn codes_round_trip_across_versions() {
-        for failure in [
-            RequestFailure::start_missed("5s"),
-            RequestFailure::unknown_request("unknown field `x`"),
-            "no".into(),
-        ] {
-            let text = serde_json::to_string(&failure).unwrap();
-            assert_eq!(
-                text.contains("code"),
-                failure.code != FailureCode::Other,
-                "{text}"
-            );
-            assert_eq!(
-                longhaul_core::json::from_str::<RequestFailure>(&text).unwrap(),
-                failure
-            );
-            // The same failure in the format of version 0.1.0.
-            let text = serde_json::json!({ "message": failure.message }).to_string();
-            assert_eq!(
-                longhaul_core::json::from_str::<RequestFailure>(&text).unwrap(),
-                failure
-            );
-        }
-        let later: RequestFailure =
-            longhaul_core::json::from_str(r#"{"message": "no", "code": "out_of_ink"}"#).unwrap();
-        assert_eq!(later, "no".into());
     }
 }

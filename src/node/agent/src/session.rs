@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use super::line_io::{InputLine, MAX_LINE, TOO_LONG, read_line, write_json};
-use super::peer_version::{FIRST_RELEASE, ProtocolRange};
+use super::peer_version::PROTOCOL;
 use super::protocol::{
     ApplyOutcome, CancelMessage, HeartbeatMessage, InterfaceInfo, NodeStatus, ReplayRequest,
     ReplayResumption, ReplayState, Request, RequestMessage, Response, ResponseMessage, RowDiff,
@@ -49,7 +49,7 @@ pub trait NodeControl {
     fn take_up(&mut self, taken: ReplayResumption) -> Result<ReplayState, RequestFailure>;
 
     fn configure(&mut self, _settings: HostSettings) -> Result<(), RequestFailure> {
-        Err(RequestFailure::unknown_request("configure"))
+        Err("this agent keeps no settings".into())
     }
 
     /// Returns the reason why the node can only measure round trips, if that is so.
@@ -59,7 +59,7 @@ pub trait NodeControl {
 
     /// Returns the response to [`Request::EndNetwork`].
     fn end_network(&mut self) -> Result<Response, RequestFailure> {
-        Err(RequestFailure::unknown_request("end_network"))
+        Err("this agent keeps no network".into())
     }
 
     /// Ends the rules that are due. Returns the time until the next call, if any rule has an end.
@@ -201,7 +201,7 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
                 match longhaul_core::json::from_str::<RequestMessage<Request>>(&line) {
                     Ok(line) => (line.id, line.request, line.log),
                     Err(error) => {
-                        let failure = RequestFailure::unknown_request(error);
+                        let failure = RequestFailure::invalid_request(error);
                         tracing::warn!(%failure, "request failed");
                         self.answer(request_id(&line), Response::Failed(failure))?;
                         continue;
@@ -393,11 +393,11 @@ fn boot() -> String {
         .map_or_default(|id| id.trim().to_owned())
 }
 
-fn hello(version: &str, node: &mut dyn NodeControl) -> Result<Response, RequestFailure> {
+fn hello(node: &mut dyn NodeControl) -> Result<Response, RequestFailure> {
     let place = node.place()?;
     Ok(Response::Hello {
-        version: version.to_owned(),
-        protocols: ProtocolRange::OWN,
+        version: longhaul_core::program::version().to_owned(),
+        protocol: PROTOCOL,
         abilities: Box::new(node.abilities()),
         // A ping socket sees no arrivals, so a shared clock would give no one-way delays.
         boot: if node.missing_privileges().is_some() {
@@ -412,8 +412,7 @@ fn hello(version: &str, node: &mut dyn NodeControl) -> Result<Response, RequestF
 
 fn answer(request: Request, node: &mut dyn NodeControl) -> Result<Response, RequestFailure> {
     match request {
-        Request::Hello => hello(FIRST_RELEASE, node),
-        Request::Handshake { .. } => hello(longhaul_core::program::version(), node),
+        Request::Hello => hello(node),
         Request::Compare { row, backend } => node
             .compare(&row, backend)
             .map(|found| Response::Compared(Box::new(found))),

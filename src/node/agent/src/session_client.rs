@@ -23,6 +23,7 @@ use super::keeper::{DaemonConfig, HostKernel};
 use super::line_io::{LineStream, write_json};
 use super::process_control::ready;
 use super::protocol::{HeartbeatMessage, Response, ResponseMessage, is_alive};
+use super::request_failure::{EXIT_STOPPED, FailureCode, RequestFailure};
 use super::{awake, daemon_upgrade, pod_namespaces};
 
 /// Interval between checks that the pod still exists.
@@ -40,8 +41,8 @@ pub(crate) struct SessionOptions {
 
 /// Serves one session from `input` to `output`. A session in a `pod` ends with the pod.
 ///
-/// Returns the exit code: 0 if the input ended and every request was answered, and 2 if the session
-/// could not start or continue.
+/// Returns the exit code: 0 if the input ended and every request was answered, [`EXIT_STOPPED`]
+/// after `longhaul panic`, and 2 if the session could not start or continue for another reason.
 pub(crate) fn run(
     config: &DaemonConfig,
     options: SessionOptions,
@@ -49,12 +50,12 @@ pub(crate) fn run(
     host: &mut dyn HostKernel,
     input: OwnedFd,
     output: &mut dyn Write,
-) -> io::Result<i32> {
+) -> io::Result<u8> {
     let input = File::from(input);
     if options.renew
         && let Err(error) = daemon_upgrade::renew(config, host)
     {
-        return refuse(&error.to_string(), &input, output);
+        return refuse(&error.to_string().into(), &input, output);
     }
     match join(config, host) {
         Ok(stream) => {
@@ -63,7 +64,7 @@ pub(crate) fn run(
             }
             relay(config, pod, stream, &input, output)
         }
-        Err(error) => refuse(&error.to_string(), &input, output),
+        Err(error) => refuse(&error.to_string().into(), &input, output),
     }
 }
 
@@ -130,7 +131,7 @@ fn relay(
     stream: UnixStream,
     input: &File,
     output: &mut dyn Write,
-) -> io::Result<i32> {
+) -> io::Result<u8> {
     let mut keeper = LineStream::new(stream)?;
     let mut pending = PendingRequests::default();
     let mut is_open = true;
@@ -145,7 +146,7 @@ fn relay(
         }
         let ready = ready(files, pod.map_or(Duration::MAX, |_| POD_CHECK_INTERVAL))?;
         if pod.is_some_and(pod_namespaces::is_gone) {
-            close_reason = Some(POD_ENDED.to_owned());
+            close_reason = Some(RequestFailure::from(POD_ENDED));
             break;
         }
         if ready.contains(&PollSource::Input) {
@@ -165,7 +166,10 @@ fn relay(
         let (lines, end) = keeper.read_lines();
         for line in lines {
             if let Some(line) = CloseMessage::read(&line) {
-                close_reason = Some(line.farewell);
+                close_reason = Some(RequestFailure {
+                    message: line.farewell,
+                    code: line.code,
+                });
             } else {
                 pending.answered(&line);
                 output.write_all(&[&line[..], b"\n"].concat())?;
@@ -176,22 +180,26 @@ fn relay(
             break;
         }
     }
-    if close_reason.as_deref() == Some("") && pending.ids.is_empty() {
+    if close_reason == Some("".into()) && pending.ids.is_empty() {
         return Ok(0);
     }
     let why = close_reason.unwrap_or_else(|| {
         let interface = &config.interface;
-        format!("the agent daemon for {interface} exited, and its delays were removed")
+        format!("the agent daemon for {interface} exited, and its delays were removed").into()
     });
     fail_all(is_open.then_some(input), pending, &why, output)?;
-    Ok(2)
+    Ok(if why.code == FailureCode::Stopped {
+        EXIT_STOPPED
+    } else {
+        2
+    })
 }
 
 /// Fails all unanswered requests with the reason `why`, including those still waiting in `input`.
 fn fail_all(
     input: Option<&File>,
     mut pending: PendingRequests,
-    why: &str,
+    why: &RequestFailure,
     output: &mut dyn Write,
 ) -> io::Result<()> {
     if let Some(input) = input {
@@ -234,7 +242,7 @@ fn read_some(mut input: &File) -> io::Result<Vec<u8>> {
 
 /// Rejects every request with the message `why`, until the input ends. Used when no session could
 /// be opened.
-fn refuse(why: &str, input: &File, output: &mut dyn Write) -> io::Result<i32> {
+fn refuse(why: &RequestFailure, input: &File, output: &mut dyn Write) -> io::Result<u8> {
     let _ = writeln!(io::stderr(), "error: {why}");
     let mut pending = PendingRequests::default();
     loop {
@@ -252,8 +260,8 @@ fn refuse(why: &str, input: &File, output: &mut dyn Write) -> io::Result<i32> {
     }
 }
 
-fn fail(id: u64, why: &str, output: &mut dyn Write) -> io::Result<()> {
-    let response = Response::Failed(why.into());
+fn fail(id: u64, why: &RequestFailure, output: &mut dyn Write) -> io::Result<()> {
+    let response = Response::Failed(why.clone());
     write_json(output, &ResponseMessage::new(id, response))
 }
 

@@ -26,7 +26,6 @@ pub(crate) fn run(request: &SurveyRequest) -> Result<Survey, NetlinkError> {
     let mut survey = Survey {
         names: resolve(&request.names),
         is_in_login: crate::login_scope::is_inside() && crate::privilege::check().is_ok(),
-        uses_root_qdisc: true,
         ..Survey::default()
     };
     for link in links.iter().filter(|link| link.up) {

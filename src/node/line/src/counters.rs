@@ -24,7 +24,6 @@ pub struct LineCounters {
     /// Packets emitted more than a millisecond after their due time.
     pub late: u64,
     /// Details of the late packets, including those from before a move to a central line.
-    #[serde(default)]
     pub lateness: Lateness,
     /// Captured packets dropped by the configured loss of their path.
     pub lost: u64,
@@ -52,7 +51,6 @@ pub struct LineCounters {
     /// The niceness of the line's thread: −20 where that is permitted, 0 otherwise.
     pub niceness: i32,
     /// The priority of the line's thread, or `None` if there is no thread.
-    #[serde(default)]
     pub priority: Option<CpuPriority>,
     /// Total size of the receive buffers in bytes, as the kernel counts it.
     pub receive_buffer: usize,

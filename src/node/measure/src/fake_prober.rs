@@ -12,14 +12,14 @@ use super::probe_schedule::{ProbeSequenceNumber, ScheduledProbe};
 
 /// A prober without a network, for tests of higher layers.
 #[derive(Debug, Clone)]
-pub struct FakeProber {
-    pub delays: DelayMatrix,
+pub(crate) struct FakeProber {
+    pub(crate) delays: DelayMatrix,
     /// Probes that are lost, as (sender, receiver, sequence number).
-    pub lost: BTreeSet<(NodeIndex, NodeIndex, u32)>,
+    pub(crate) lost: BTreeSet<(NodeIndex, NodeIndex, u32)>,
 }
 
 impl FakeProber {
-    pub fn new(delays: DelayMatrix) -> Self {
+    pub(crate) fn new(delays: DelayMatrix) -> Self {
         Self {
             delays,
             lost: BTreeSet::new(),

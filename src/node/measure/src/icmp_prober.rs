@@ -371,8 +371,9 @@ impl<'a> ProbeRun<'a> {
             .sending(probe.peer, seq, intended_ns, realtime_ns());
         if let Err(error) = self.send(probe.peer, probe.seq) {
             let address = self.request.addresses[probe.peer];
-            self.log
-                .refused(probe.peer, seq, || format!("{address}: {error}"));
+            self.log.refused(probe.peer, seq, || {
+                crate::ProbeRefusal::new(address, &error)
+            });
         }
     }
 

@@ -25,6 +25,7 @@ pub mod clock_offset;
 mod collect;
 mod compare;
 mod delay_check;
+#[cfg(test)]
 mod fake_prober;
 #[cfg(test)]
 mod fixtures;
@@ -53,7 +54,6 @@ pub use clock_offset::{ComparisonBasis, NodeClocks};
 pub use collect::{CollectedSamples, collect, collect_by};
 pub use compare::{BaselineMatrix, compare, compare_by, compare_expected, subtract_base};
 pub use delay_check::{PathExpectation, probe_length};
-pub use fake_prober::FakeProber;
 pub use icmp_echo::FRAME;
 pub use icmp_echo::MAGIC;
 pub use icmp_prober::IcmpProber;
@@ -69,8 +69,8 @@ pub use large::{LinkVerdict, QueueWait, RateTestError, rate_in_sum};
 pub use median_interval::{median_interval, percentile};
 pub use missing_nodes::{MissingNode, MissingNodes};
 pub use probe::{
-    MAX_PROBES, MAX_RUN, ProbeError, ProbeReport, ProbeRequest, Prober, ReceivedProbe,
-    SendLateness, SentProbe, TimestampSource,
+    MAX_PROBES, MAX_RUN, ProbeError, ProbeRefusal, ProbeReport, ProbeRequest, Prober,
+    ReceivedProbe, SendLateness, SentProbe, TimestampSource,
 };
 pub use probe_schedule::{ProbePattern, ProbePlan, ProbeSequenceNumber, ScheduledProbe};
 pub use probed_path::{ProbedPath, paths_per_limiter};

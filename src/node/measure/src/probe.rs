@@ -159,7 +159,7 @@ pub struct ProbeReport {
     /// Number of duplicate probes and replies that are not listed in this report.
     pub duplicates: u32,
     pub refused: u32,
-    pub first_refusal: Option<String>,
+    pub first_refusal: Option<ProbeRefusal>,
     pub lateness: Option<SendLateness>,
     /// Cutoff time on this node's real-time clock. Probes that peers sent before it and that were
     /// not received are lost; the outcome of later ones is unknown. `None` if the agent does not
@@ -169,6 +169,33 @@ pub struct ProbeReport {
     /// Number of packets dropped because the node's sockets were full.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub unread: u64,
+}
+
+/// The reason why a probe could not be sent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProbeRefusal {
+    /// The destination, followed by the error.
+    pub message: String,
+    /// The destination, if there is no route to it.
+    pub unroutable: Option<IpAddr>,
+}
+
+impl ProbeRefusal {
+    pub(crate) fn new(address: IpAddr, error: &std::io::Error) -> Self {
+        Self {
+            message: format!("{address}: {error}"),
+            unroutable: (error.kind() == std::io::ErrorKind::NetworkUnreachable).then_some(address),
+        }
+    }
+}
+
+impl From<String> for ProbeRefusal {
+    fn from(message: String) -> Self {
+        Self {
+            message,
+            unroutable: None,
+        }
+    }
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref)] // as `serde` wants it

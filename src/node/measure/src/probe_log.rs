@@ -1,6 +1,7 @@
 //! Records a prober's sent and received probes, and detects when the run is complete. Performs no
 //! I/O.
 
+use crate::ProbeRefusal;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 
@@ -36,7 +37,7 @@ pub(super) struct ProbeLog {
     answered: usize,
     /// Number of copies without a record: replies after the first, and probes after the second.
     duplicates: u32,
-    first_refusal: Option<String>,
+    first_refusal: Option<ProbeRefusal>,
     peers: Vec<PeerProgress>,
     /// Number of nodes that probes are exchanged with.
     partners: usize,
@@ -113,7 +114,7 @@ impl ProbeLog {
         }
     }
 
-    pub(super) fn refused(&mut self, to: NodeIndex, seq: u32, why: impl FnOnce() -> String) {
+    pub(super) fn refused(&mut self, to: NodeIndex, seq: u32, why: impl FnOnce() -> ProbeRefusal) {
         if let Some(own) = self.own(to, seq) {
             own.refused = true;
             self.first_refusal.get_or_insert_with(why);
@@ -373,16 +374,12 @@ mod tests {
         let mut log = ProbeLog::new(1, 2, 2);
         for seq in 0..2 {
             log.sending(0, seq, 1_000, 1_000);
-            log.refused(0, seq, || format!("reason {seq}"));
+            log.refused(0, seq, || format!("reason {seq}").into());
         }
         let report = log.into_report(9, 0);
         assert_eq!(
-            (
-                report.sent.len(),
-                report.refused,
-                report.first_refusal.as_deref()
-            ),
-            (2, 2, Some("reason 0"))
+            (report.sent.len(), report.refused, report.first_refusal),
+            (2, 2, Some("reason 0".to_owned().into()))
         );
         let found = (report.stamps, report.user_stamped, report.lateness);
         assert_eq!(found, (TimestampSource::Kernel, 0, None));
@@ -396,7 +393,7 @@ mod tests {
             log.sending(kind, seq, 1, 1);
             log.stamped(kind, seq, 1);
             log.answered(kind, seq, 1);
-            log.refused(kind, seq, String::new);
+            log.refused(kind, seq, || String::new().into());
         }
         let report = log.into_report(9, 0);
         let found = (report.sent.len(), report.received.len());

@@ -225,7 +225,7 @@ fn describe(config: Option<&KernelObjectConfig>) -> Option<String> {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::FakeTc;
+    use crate::fake::FakeTc;
     use longhaul_core::units::Delay;
     use longhaul_shaping::{Impairment, RowPath};
 

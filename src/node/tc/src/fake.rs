@@ -6,23 +6,18 @@ use super::{TcError, TrafficControl};
 use longhaul_shaping::{KernelObjectConfig, KernelObjectKey, KernelOperation, KernelState};
 
 #[derive(Debug, Default)]
-pub struct FakeTc {
+pub(crate) struct FakeTc {
     state: KernelState,
     children: BTreeMap<KernelObjectKey, usize>,
-    writes: usize,
     fail_in: Option<usize>,
 }
 
 impl FakeTc {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::default()
     }
 
-    pub fn writes(&self) -> usize {
-        self.writes
-    }
-
-    pub fn fail_after(&mut self, count: usize) {
+    pub(crate) fn fail_after(&mut self, count: usize) {
         self.fail_in = Some(count);
     }
 
@@ -40,7 +35,6 @@ impl FakeTc {
             KernelOperation::Change(key, setting) => self.change(operation, *key, setting.clone()),
             KernelOperation::Delete(key) => self.delete(operation, key),
         }?;
-        self.writes += 1;
         Ok(())
     }
 

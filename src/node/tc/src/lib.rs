@@ -2,21 +2,7 @@
 //!
 //! [`impair()`] brings a [`TrafficControl`] to the state that a row asks for, or rolls back and
 //! returns an [`ApplyError`]. [`KernelTc`] changes the real kernel, and starts a delay line where
-//! one is needed. [`FakeTc`] replaces it in tests.
-//!
-//! ```
-//! use longhaul_shaping::{Backend, Impairment, KernelCapabilities, Row, RowPath};
-//! use longhaul_tc::{FakeTc, impair};
-//!
-//! let tokyo = RowPath::to(&["10.77.0.4/32".parse()?], Impairment::delay("115ms".parse()?));
-//! let row = Row::from_iter([tokyo]);
-//! let capabilities = KernelCapabilities::all();
-//! let mut tc = FakeTc::new();
-//! assert!(impair(&mut tc, &row, Backend::Netem, &capabilities)?.operations > 0);
-//! // Applying the same row again writes nothing.
-//! assert_eq!(impair(&mut tc, &row, Backend::Netem, &capabilities)?.operations, 0);
-//! # Ok::<(), Box<dyn std::error::Error>>(())
-//! ```
+//! one is needed.
 
 pub mod abilities;
 mod apply;
@@ -24,7 +10,6 @@ mod bpf;
 pub mod bridge_table;
 mod codec;
 mod error;
-mod fake;
 pub mod fuzzing;
 pub mod held_packet;
 mod kernel;
@@ -41,7 +26,6 @@ pub use apply::{
 };
 pub use bpf::BpfError;
 pub use error::TcError;
-pub use fake::FakeTc;
 pub use kernel::{CentralLine, discard_fragments, divert_loopback};
 pub use kernel::{
     DEVICE, InterimLine, KernelTc, RemovalReport, TrafficCounters, beside_others, examine,
@@ -51,5 +35,7 @@ pub use longhaul_line as line;
 
 #[cfg(test)]
 mod contract_tests;
+#[cfg(test)]
+mod fake;
 #[cfg(test)]
 mod test_oracle;

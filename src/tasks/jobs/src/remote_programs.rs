@@ -10,8 +10,8 @@ use longhaul_agent_client::clock::MonotonicClock;
 use longhaul_agent_client::session::{Session, SessionEvent};
 use longhaul_core::topology::NodeIndex;
 use longhaul_netns::program::{
-    Executable, LauncherMessage, LauncherNotice, LauncherRequest, ProgramConfig, ProgramExit,
-    StateReport, TrialPaths,
+    Executable, LauncherMessage, LauncherRequest, ProgramConfig, ProgramExit, StateReport,
+    TrialPaths,
 };
 use longhaul_testbed::TestbedError;
 
@@ -32,8 +32,6 @@ pub struct RemoteProgramConnections {
     /// The node of each program, by program ID.
     nodes: BTreeMap<u64, NodeIndex>,
     ready: Vec<u64>,
-    /// The nodes that report the states of their programs.
-    reporting: Vec<NodeIndex>,
     /// The last reported state of each program.
     states: BTreeMap<u64, StateReport>,
     exits: BTreeMap<u64, ProgramExit>,
@@ -59,7 +57,6 @@ impl RemoteProgramConnections {
             paths: Vec::new(),
             nodes: BTreeMap::new(),
             ready: Vec::new(),
-            reporting: Vec::new(),
             states: BTreeMap::new(),
             exits: BTreeMap::new(),
         };
@@ -145,11 +142,6 @@ impl RemoteProgramConnections {
         Ok(self.ready.contains(&id))
     }
 
-    /// Returns `true` if the node of a program is recent enough to report its state.
-    pub fn reports_state(&self, id: u64) -> bool {
-        self.reporting.contains(&self.nodes[&id])
-    }
-
     /// Returns the last reported state of a program.
     pub fn state(&mut self, id: u64) -> Result<Option<StateReport>, TestbedError> {
         self.drain_events()?;
@@ -194,14 +186,11 @@ impl RemoteProgramConnections {
             Ok(LauncherMessage::Failed(why)) => {
                 return Err(format!("{}: {why}", self.names[node]).into());
             }
+            Ok(LauncherMessage::Report(id, report)) => {
+                self.states.insert(id, report);
+            }
             Ok(answer) => return Ok(Some(answer)),
-            Err(_) => match longhaul_core::json::from_slice(&line) {
-                Ok(LauncherNotice::Reports(true)) => self.reporting.push(node),
-                Ok(LauncherNotice::Report(id, report)) => {
-                    self.states.insert(id, report);
-                }
-                _ => {}
-            },
+            Err(_) => {}
         }
         Ok(None)
     }

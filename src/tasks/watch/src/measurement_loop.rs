@@ -340,8 +340,7 @@ fn node_traffic(
             .checked_sub(count(&before))
             .unwrap_or(count(&now))
     };
-    // Agents of earlier versions count only the packets that they have delivered.
-    let packets = increase(|counters| counters.impaired.max(counters.packets));
+    let packets = increase(|counters| counters.impaired);
     let millis = |wait: Option<u64>| wait.map(|nanos| Span::from_nanos(nanos).as_millis_f64());
     Some(NodeTraffic {
         node: node.name.to_string(),

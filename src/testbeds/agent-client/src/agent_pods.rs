@@ -6,8 +6,7 @@ use super::local_namespaces::LocalNamespaces;
 use super::recovery::NodeRecovery;
 use super::{HostConnection, HostTestbed, node_list};
 use crate::inventory::Inventory;
-use longhaul_agent::earlier_form::CURRENT_FORM;
-use longhaul_agent::request_failure::{RequestFailure, STOPPED_BY_PANIC};
+use longhaul_agent::request_failure::{FailureCode, RequestFailure};
 use longhaul_core::topology::NodeIndex;
 use longhaul_testbed::node_loss::{LossKind, NodeLoss};
 use longhaul_testbed::{Sessions, Testbed, TestbedError};
@@ -22,22 +21,11 @@ pub fn follow_pods(testbed: &mut dyn Testbed, pods: Inventory) -> Result<(), Tes
         .replace_pods(pods)
 }
 
-/// Returns `true` unless all agents of `testbed` are known to read objects as this version writes
-/// them.
-pub fn needs_earlier_form(testbed: &mut dyn Testbed) -> bool {
-    sessions_of(testbed).is_none_or(|hosts| hosts.needs_earlier_form())
-}
-
 fn sessions_of(testbed: &mut dyn Testbed) -> Option<&mut HostTestbed> {
     (testbed.sessions()? as &mut dyn std::any::Any).downcast_mut()
 }
 
 impl HostTestbed {
-    /// See [`needs_earlier_form`].
-    pub fn needs_earlier_form(&self) -> bool {
-        !(0..self.nodes.len()).all(|node| self.speaks(node, CURRENT_FORM))
-    }
-
     /// Keeps the sessions of unchanged pods, closes the others, and starts logins to new pods.
     pub(super) fn replace_pods(&mut self, mut pods: Inventory) -> Result<(), TestbedError> {
         self.observer.follows_pods = true;
@@ -94,8 +82,7 @@ impl HostTestbed {
 
     /// Does the same for a request that was under way.
     pub(super) fn explain_pod_failure(&self, failure: RequestFailure) -> RequestFailure {
-        // Released text: an agent gives the reason for its end only as a message.
-        if self.starter.ssh.is_exec() && failure.message == STOPPED_BY_PANIC {
+        if self.starter.ssh.is_exec() && failure.code == FailureCode::Stopped {
             return POD_STOPPED.into();
         }
         failure

@@ -17,6 +17,8 @@ use longhaul_testbed::{TestbedError, parallel};
 /// The exit code of [`receive_script`] if the copy does not run.
 const DOES_NOT_RUN: i32 = 126;
 
+const PANICKED: &str = "the thread that copies the agent panicked";
+
 const REMEDY: &str = if cfg!(target_feature = "crt-static") {
     "install longhaul on the host"
 } else {
@@ -46,35 +48,59 @@ pub(super) fn push_all(
     ssh: &SshCommandBuilder,
     version: &str,
 ) -> Result<Vec<Message>, TestbedError> {
-    let sum = sha256(OWN_PROGRAM.as_ref()).map_err(|error| {
-        format!("cannot compute the checksum of the longhaul executable for --push: {error}")
-    })?;
+    let sum = own_checksum()?;
 
-    // Local hosts run this executable directly, and address-only nodes have no agent.
     let (hosts, outcomes): (Vec<_>, Vec<_>) = hosts
         .iter()
         .zip(outcomes)
-        .filter(|(host, outcome)| {
-            outcome.is_ok() && host.reach == HostAccess::Program && !host.is_this_machine()
-        })
+        .filter(|(host, outcome)| outcome.is_ok() && needs_copy(host))
         .unzip();
     let results = parallel::map(hosts, |host| push(host, ssh, version, &sum));
 
     let mut warnings = Vec::new();
     for (outcome, pushed) in outcomes.into_iter().zip(results) {
-        let pushed =
-            pushed.ok_or_else(|| "the thread that copies the agent panicked".to_owned())?;
-        *outcome = pushed.map(|warning| warnings.extend(warning));
+        let pushed = pushed.ok_or_else(|| PANICKED.to_owned())?;
+        *outcome = pushed.map(|warning| warnings.extend(warning.map(Message::warning)));
     }
     Ok(warnings)
 }
 
+/// Like [`push_all`], for hosts whose present agent is of no use.
+pub(super) fn install_all(
+    hosts: Vec<&Host>,
+    ssh: &SshCommandBuilder,
+    version: &str,
+) -> Result<Vec<Result<(), NodeLoss>>, TestbedError> {
+    let sum = own_checksum()?;
+    let results = parallel::map(hosts, |host| {
+        if needs_copy(host)
+            && let Some(obstacle) = push(host, ssh, version, &sum)?
+        {
+            return Err(obstacle.into());
+        }
+        Ok(())
+    });
+    let results = results.into_iter().collect::<Option<_>>();
+    Ok(results.ok_or_else(|| PANICKED.to_owned())?)
+}
+
+fn own_checksum() -> Result<String, String> {
+    sha256(OWN_PROGRAM.as_ref())
+        .map_err(|error| format!("cannot compute the checksum of the longhaul executable: {error}"))
+}
+
+/// Local hosts run this executable directly, and address-only nodes have no agent.
+fn needs_copy(host: &Host) -> bool {
+    host.reach == HostAccess::Program && !host.is_this_machine()
+}
+
+/// Returns the reason if the host keeps an agent of another version.
 fn push(
     host: &Host,
     ssh: &SshCommandBuilder,
     version: &str,
     sum: &str,
-) -> Result<Option<Message>, NodeLoss> {
+) -> Result<Option<String>, NodeLoss> {
     let facts = ssh.read_facts(host, AgentChoice::new(version, true))?;
     tracing::debug!(?facts, "[{}] looked for an agent", host.name);
     if facts.has_agent_like(version, sum) {
@@ -87,10 +113,10 @@ fn push(
         Err(error) if facts.version.is_empty() => {
             Err(format!("cannot push the agent: {error}").into())
         }
-        Err(error) => Ok(Some(Message::warning(format!(
+        Err(error) => Ok(Some(format!(
             "`{}` keeps its agent {}: {error}",
             host.name, facts.version
-        )))),
+        ))),
     }
 }
 

@@ -35,7 +35,7 @@ pub(super) struct AgentChoice<'a> {
     pub(super) version: &'a str,
     /// Prefer the agent copied by `--push`, even if the inventory names another one.
     pub(super) use_pushed: bool,
-    /// Let an agent that supports it choose its interfaces by the routes to its peers.
+    /// Let the agent choose its interfaces by the routes to its peers.
     pub(super) by_route: bool,
     pub(super) rights: NeededRights,
 }

@@ -1,7 +1,4 @@
-//! Upgrades outdated keepers (the agents' daemons) after `--push`.
-//!
-//! If a keeper does not support a request, it is replaced by one of this version, which takes over
-//! its delays, and the request is retried.
+//! Starts sessions, and upgrades the agents that speak another protocol.
 
 use std::process::Command;
 use std::sync::mpsc::Sender;
@@ -9,15 +6,43 @@ use std::time::Instant;
 
 use super::agent_script::{AgentChoice, NeededRights};
 use super::clock::MonotonicClock;
+use super::handshake::HandshakeError;
 use super::session::{Session, SessionEvent};
 use super::ssh::SshCommandBuilder;
-use super::{EXIT_TIMEOUT, HostConnection, HostTestbed, ssh_scripts};
+use super::{EXIT_TIMEOUT, HostConnection, HostTestbed, agent_push, ssh_scripts};
 use crate::inventory::Inventory;
-use longhaul_agent::peer_version::PeerVersion;
-use longhaul_agent::protocol::{Request, Response};
-use longhaul_agent::request_failure::FailureCode;
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeIndex;
-use longhaul_testbed::{NodeResponses, TestbedError};
+use longhaul_testbed::TestbedError;
+use longhaul_testbed::phrases::first_items;
+
+/// The occasions on which a command copies this program to hosts, and replaces their keepers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Push {
+    Never,
+    /// Upgrades the agents that speak another protocol.
+    IfNeeded,
+    /// Like `IfNeeded`, but first copies the program to each host that lacks its version.
+    Always,
+    /// Copies like `Always`, but leaves a running keeper alone.
+    CopyOnly,
+}
+
+impl Push {
+    /// Returns the setting for a command that only reports what it would change.
+    #[must_use]
+    pub const fn for_dry_run(self) -> Self {
+        if self.copies_first() {
+            Self::CopyOnly
+        } else {
+            Self::Never
+        }
+    }
+
+    pub const fn copies_first(self) -> bool {
+        matches!(self, Self::Always | Self::CopyOnly)
+    }
+}
 
 /// Starts sessions with agents.
 #[derive(Clone)]
@@ -26,25 +51,24 @@ pub(super) struct SessionStarter {
     pub(super) inventory: Inventory,
     pub(super) ssh: SshCommandBuilder,
     pub(super) version: String,
-    /// True if this executable was copied to the hosts as their agent (`--push`).
-    pub(super) pushed: bool,
+    pub(super) push: Push,
     pub(super) rights: NeededRights,
     pub(super) incoming: Sender<(NodeIndex, SessionEvent)>,
 }
 
 impl SessionStarter {
-    /// Starts a session with a host. With `renew`, an outdated agent daemon is replaced first.
+    /// Starts a session with a host.
     pub(super) fn start(
         &self,
         node: NodeIndex,
-        renew: bool,
         clock: MonotonicClock,
     ) -> Result<Session, TestbedError> {
-        Ok(self.start_all(&[node], renew, clock)?.remove(0))
+        Ok(self.start_all(&[node], false, clock)?.remove(0))
     }
 
     /// Starts a session with each of the `nodes`, and returns once all logins are over. The session
-    /// of a failed login delivers [`SessionEvent::Ended`].
+    /// of a failed login delivers [`SessionEvent::Ended`]. With `renew`, a running keeper is
+    /// replaced first.
     pub(super) fn start_all(
         &self,
         nodes: &[NodeIndex],
@@ -64,7 +88,7 @@ impl SessionStarter {
     fn command(&self, node: NodeIndex, renew: bool) -> Result<Command, TestbedError> {
         let choice = AgentChoice {
             version: &self.version,
-            use_pushed: self.pushed,
+            use_pushed: renew || self.push.copies_first(),
             by_route: self.inventory.is_name_list(),
             rights: self.rights,
         };
@@ -79,76 +103,72 @@ impl SessionStarter {
 }
 
 impl HostTestbed {
-    /// Sends requests to agents. If an agent's daemon is too old for a request, it is upgraded and
-    /// the request is retried.
-    pub(super) fn ask_agents(
-        &mut self,
-        requests: Vec<(NodeIndex, Request)>,
-    ) -> Result<NodeResponses, TestbedError> {
-        if !self.starter.pushed {
-            return self.ask_once(requests);
-        }
-        let mut answers = self.ask_once(requests.clone())?;
-        let unsupported: Vec<usize> = (0..requests.len())
-            .filter(|index| {
-                let (node, request) = &requests[*index];
-                self.needs_upgrade(*node, request, &answers[*index])
-            })
-            .collect();
-        if unsupported.is_empty() {
-            return Ok(answers);
-        }
-        let again: Vec<_> = unsupported
-            .iter()
-            .map(|index| requests[*index].clone())
-            .collect();
-        let mut nodes: Vec<NodeIndex> = again.iter().map(|(node, _)| *node).collect();
-        nodes.dedup();
-        self.renew(&nodes)?;
-        for (index, answer) in unsupported.into_iter().zip(self.ask_once(again)?) {
-            answers[index] = answer;
-        }
-        Ok(answers)
+    /// Returns `true` if this command may replace the agents that speak another protocol.
+    pub(super) fn may_upgrade(&self) -> bool {
+        matches!(self.starter.push, Push::IfNeeded | Push::Always)
     }
 
-    /// Returns `true` if the node's agent is of another version and does not support the request.
-    fn needs_upgrade(
-        &self,
-        node: NodeIndex,
-        request: &Request,
-        answer: &Result<Response, String>,
-    ) -> bool {
-        let is_unknown =
-            matches!(answer, Ok(Response::Failed(why)) if why.code == FailureCode::UnknownRequest);
-        let is_other = self.agent_versions[node]
-            .as_ref()
-            .is_some_and(|agent| agent.version != PeerVersion::own().version);
-        is_other && (is_unknown || self.refusal(node, request).is_some())
-    }
-
-    /// Restarts the sessions with these hosts, so that the new agents replace the outdated daemons.
-    fn renew(&mut self, nodes: &[NodeIndex]) -> Result<(), TestbedError> {
+    /// Gives these hosts an agent of this version, which takes over from their keepers.
+    pub(super) fn upgrade(&mut self, nodes: &[NodeIndex]) -> Result<(), TestbedError> {
         self.end_sessions(nodes);
-        for node in nodes {
+        let starter = &self.starter;
+        let hosts = nodes.iter().map(|node| &starter.inventory.hosts[*node]);
+        let copies = agent_push::install_all(hosts.collect(), &starter.ssh, &starter.version)?;
+
+        let mut ready = Vec::new();
+        for (&node, copy) in nodes.iter().zip(copies) {
             // A session that has not ended in time must not do so during its successor's login.
-            self.lose(*node, "the session was closed to upgrade the agent");
-        }
-        let sessions = self.starter.start_all(nodes, true, self.clock)?;
-        for (node, session) in nodes.iter().zip(sessions) {
-            self.connections[*node] = HostConnection::Up(session);
-        }
-        for (node, hello) in nodes.iter().zip(self.handshake(nodes)?) {
-            match hello {
-                Ok(hello) => self.agent_versions[*node] = Some(hello.program),
-                Err(why) => self.lose(*node, &why),
+            self.lose(node, "the session was closed to upgrade the agent");
+            match copy {
+                Ok(()) => ready.push(node),
+                Err(loss) => self.connections[node] = HostConnection::Lost(loss),
             }
         }
-        if self.lock_depth > 0 {
-            // If another command took the lock first, the next request fails with an error that
-            // names that command.
-            self.try_lock(nodes)?;
+        let sessions = self.starter.start_all(&ready, true, self.clock)?;
+        for (node, session) in ready.iter().zip(sessions) {
+            self.connections[*node] = HostConnection::Up(session);
+        }
+
+        let mut upgraded = Vec::new();
+        for (&node, hello) in ready.iter().zip(self.handshake(&ready)?) {
+            match hello {
+                Ok(hello) => {
+                    self.admit(node, hello);
+                    upgraded.push(self.nodes[node].name.to_string());
+                }
+                Err(error) => self.turn_away(node, &error),
+            }
+        }
+        if let Some(members) = self.members.as_mut().filter(|_| !upgraded.is_empty()) {
+            members.push_messages.push(Message::note(format!(
+                "upgraded the agent to {} on {}",
+                self.starter.version,
+                first_items(upgraded)
+            )));
         }
         Ok(())
+    }
+
+    /// Gives up a host whose handshake has failed.
+    pub(super) fn turn_away(&mut self, node: NodeIndex, error: &HandshakeError) {
+        let why = match (error, self.sudo_refusal(node)) {
+            (HandshakeError::OtherProtocol, _) => format!("{error}; {}", self.upgrade_step(node)),
+            (HandshakeError::Failed(_), Some(refusal)) => {
+                format!("{refusal}. Without sudo, {error}")
+            }
+            (HandshakeError::Failed(_), None) => error.to_string(),
+        };
+        self.lose(node, &why);
+    }
+
+    fn upgrade_step(&self, node: NodeIndex) -> &'static str {
+        if self.starter.ssh.is_exec() {
+            "load the image of this version, and apply its manifests again"
+        } else if self.is_ssh_host(node) {
+            "upgrade it with `longhaul status --hosts … --push`"
+        } else {
+            "end it with `longhaul panic`, and apply the delays again"
+        }
     }
 
     /// Closes sessions and waits for them to end, so that their output is not mistaken for that of

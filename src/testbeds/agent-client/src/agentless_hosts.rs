@@ -63,6 +63,7 @@ fn answer(request: &Request) -> Result<Response, String> {
         Request::Apply { row, .. } if row.paths.is_empty() => Ok(Response::Applied(ApplyOutcome {
             backend: Backend::Userspace,
             reason: String::new(),
+            has_caveats: false,
             operations: 0,
         })),
         Request::Apply { .. } => Err(format!(

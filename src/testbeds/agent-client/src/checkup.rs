@@ -8,7 +8,7 @@ use serde::Serialize;
 use crate::agent_script::{AgentChoice, HostFacts, NeededRights};
 use crate::inventory::Inventory;
 use crate::member_state::MemberState;
-use crate::{HostConnection, HostTestbed, RemoteShell};
+use crate::{HostConnection, HostTestbed, Push, RemoteShell};
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::message::Message;
 use longhaul_core::program::version;
@@ -51,7 +51,7 @@ pub struct HostCheckup {
 pub fn run(
     inventory: &Inventory,
     shell: &RemoteShell,
-    push: bool,
+    push: Push,
 ) -> Result<Checkup, TestbedError> {
     let members = MemberState::new(ConnectPurpose::Change, inventory.hosts.len(), &[]);
     let (mut testbed, mut reached) =
@@ -98,9 +98,10 @@ impl HostTestbed {
             }
             (
                 node,
-                starter
-                    .ssh
-                    .read_facts(&host, AgentChoice::new(version(), starter.pushed)),
+                starter.ssh.read_facts(
+                    &host,
+                    AgentChoice::new(version(), starter.push.copies_first()),
+                ),
             )
         });
 
@@ -156,9 +157,7 @@ impl HostTestbed {
         peers: BTreeMap<NodeName, bool>,
     ) -> Result<HostCheckup, TestbedError> {
         // A running keeper may be older than the program.
-        let running = self.agent_versions[node]
-            .as_ref()
-            .map(|agent| &agent.version);
+        let running = self.agent_versions[node].as_ref();
         let found = facts
             .map(|facts| &facts.version)
             .filter(|version| !version.is_empty());
@@ -176,7 +175,7 @@ impl HostTestbed {
             row: Row::default(),
             backend: BackendChoice::Auto,
         };
-        match self.ask_once(vec![(node, dry_run)])?.remove(0) {
+        match self.ask_agents(vec![(node, dry_run)])?.remove(0) {
             Ok(Response::Compared(plan)) => {
                 host.backend = Some(plan.backend);
                 host.problem = describe_silence(&host.peers);

@@ -15,17 +15,13 @@ pub fn connect_target(
     identity: TestbedIdentity,
     inventory: &Inventory,
     shell: RemoteShell,
-    push: bool,
     adapter: impl FnOnce(&HostTestbed) -> Box<dyn TestbedAdapter>,
 ) -> Result<ConnectedTestbed, TestbedError> {
-    let hosts = HostTestbed::connect(inventory, &shell, version(), push)?;
+    let hosts = HostTestbed::connect(inventory, &shell, version())?;
     let adapter = adapter(&hosts);
     let inventory = inventory.clone();
     let connector = Arc::new(move || {
-        Ok(
-            Box::new(HostTestbed::connect(&inventory, &shell, version(), push)?)
-                as Box<dyn Testbed>,
-        )
+        Ok(Box::new(HostTestbed::connect(&inventory, &shell, version())?) as Box<dyn Testbed>)
     });
     Ok(ConnectedTestbed::new(
         identity,
@@ -36,7 +32,7 @@ pub fn connect_target(
 }
 
 /// Returns a command builder ([`AgentLauncher`]) for each host, to run its agent outside of a
-/// session. See [`HostTestbed::connect`](super::HostTestbed::connect) for `version` and `push`.
+/// session. With `push`, a pushed agent precedes the one that the inventory names.
 pub fn starts(
     inventory: &Inventory,
     shell: &RemoteShell,

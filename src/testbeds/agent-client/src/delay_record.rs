@@ -95,7 +95,6 @@ fn gaps_beside(record: &Path) -> PathBuf {
 }
 
 fn remove(path: &Path) -> io::Result<()> {
-    // Records of earlier versions have no such file.
     storage::discard_file(gaps_beside(path));
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),

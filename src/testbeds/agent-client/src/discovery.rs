@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use super::member_state::MemberState;
 use super::{HostConnection, HostTestbed, node_list};
 use crate::node_list::HostProblem;
-use longhaul_agent::host_protocol::{PROTOCOL, ROUTED_INTERFACES, Survey, SurveyRequest};
+use longhaul_agent::host_protocol::{ROUTED_INTERFACES, Survey, SurveyRequest};
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_agent::protocol::{ALL_INTERFACES, Request, Response};
 use longhaul_core::message::Message;
@@ -97,19 +97,15 @@ impl HostTestbed {
         matches!(self.connections[node], HostConnection::Up(_))
     }
 
-    /// Sends `request` to each host that understands it. The engines describe containers.
+    /// Sends `request` to each host. The engines describe containers.
     fn survey(
         &mut self,
         request: &SurveyRequest,
     ) -> Result<Vec<(NodeIndex, Survey)>, TestbedError> {
         let asked: Vec<NodeIndex> = (0..self.nodes.len())
-            .filter(|node| {
-                self.is_connected(*node)
-                    && self.speaks(*node, PROTOCOL)
-                    && !self.local.may_reconnect(*node)
-            })
+            .filter(|node| self.is_connected(*node) && !self.local.may_reconnect(*node))
             .collect();
-        let answers = self.ask_once(
+        let answers = self.ask_agents(
             asked
                 .iter()
                 .map(|node| (*node, Request::Survey(request.clone())))
@@ -248,24 +244,12 @@ impl HostTestbed {
         for (node, survey) in self.survey(&request)? {
             layout.hosts[node].survey.routes = survey.routes;
         }
-        layout.outdated = (0..self.nodes.len())
-            .filter(|node| self.is_connected(*node) && !self.speaks(*node, PROTOCOL))
-            .collect();
         if !unanswered.is_empty() {
             layout.warnings.push(Message::warning(format!("the hosts' resolver did not answer for {}, so any public addresses of these names are left out", first_items(unanswered))));
         }
-        if !layout.outdated.is_empty() && self.starter.inventory.is_name_list() {
-            let outdated = first_items(
-                layout
-                    .outdated
-                    .iter()
-                    .map(|node| layout.hosts[*node].name.clone()),
-            );
-            layout.warnings.push(Message::warning(format!("the older agents of {outdated} impair only the network of ssh; to impair all, clear the hosts, and use --push from then on")));
-        }
         layout
             .warnings
-            .extend(members.push_warnings.iter().cloned());
+            .extend(members.push_messages.iter().cloned());
         members.layout = layout;
         Ok(())
     }

@@ -10,7 +10,6 @@ use serde_json::Value;
 use super::observer::{finish_probes, ping};
 use super::session::SessionEvent;
 use super::{HostConnection, HostTestbed, TimedResponse};
-use longhaul_agent::peer_version::EncodedRequest;
 use longhaul_agent::protocol::{CancelMessage, RequestMessage, ResponseMessage};
 use longhaul_core::log::{self, Verbosity};
 use longhaul_core::sanitize::excerpt;
@@ -30,10 +29,6 @@ impl HostTestbed {
         self.last_id += 1;
         let id = self.last_id;
         let log = Verbosity::current();
-        let request = match &self.agent_versions[node] {
-            Some(agent) => agent.encode(request)?,
-            None => EncodedRequest::Current(request),
-        };
         let line = serde_json::to_string(&RequestMessage { id, request, log })?;
         let asked_ns = self.clock.now_ns();
         if let HostConnection::Up(session) = &self.connections[node] {

@@ -1,4 +1,4 @@
-//! The handshake with each host's agent: version, protocols, boot ID, interface and addresses.
+//! The handshake with each host's agent: version, protocol, boot ID, interface and addresses.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -6,19 +6,17 @@ use serde_json::Value;
 use super::{HostTestbed, RESPONSE_TIMEOUT, TimedResponse};
 use crate::inventory::InterfaceChoice;
 use longhaul_agent::host_protocol::ROUTED_INTERFACES;
-use longhaul_agent::peer_version::{PeerVersion, ProtocolRange, with_caveat};
+use longhaul_agent::peer_version::PROTOCOL;
 use longhaul_agent::protocol::{ALL_INTERFACES, InterfaceInfo, Request, Response};
 use longhaul_agent::replay::now_ns;
-use longhaul_agent::request_failure::{FailureCode, RequestFailure};
+use longhaul_agent::request_failure::RequestFailure;
 use longhaul_core::topology::NodeIndex;
 use longhaul_testbed::{NodeResponses, TestbedError, request_timeouts};
 
-/// The part of a handshake response that a session needs. Fields added by later versions are
-/// ignored.
+/// The part of a handshake response that a session needs.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(super) struct Handshake {
-    #[serde(flatten)]
-    pub(super) program: PeerVersion,
+    pub(super) version: String,
     /// The boot ID of the host's kernel.
     pub(super) boot: String,
     pub(super) place: InterfaceInfo,
@@ -27,40 +25,27 @@ pub(super) struct Handshake {
 /// The time that a response may take to arrive. A host's clock counts as right within it.
 const MAX_TRANSIT_MS: i64 = 200;
 
-/// Advice on replacing an outdated agent.
-const UPGRADE_ADVICE: &str = "update the agent with --push";
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum HandshakeError {
+    #[error("the agent speaks another protocol than this longhaul")]
+    OtherProtocol,
+    #[error("{0}")]
+    Failed(String),
+}
 
 impl HostTestbed {
-    /// Performs the handshake with these hosts concurrently. Agents that speak protocol version 1
-    /// do not support the handshake request, and get a `Hello` instead.
+    /// Performs the handshake with these hosts concurrently.
     pub(super) fn handshake(
         &mut self,
         nodes: &[NodeIndex],
-    ) -> Result<Vec<Result<Handshake, String>>, TestbedError> {
-        let handshake = serde_json::to_value(Request::Handshake {
-            protocols: ProtocolRange::OWN,
-        })?;
-        let hello = serde_json::to_value(Request::Hello)?;
-        let mut answers = self.ask_values(to_each(&handshake, nodes), RESPONSE_TIMEOUT)?;
-        let legacy: Vec<usize> = (0..nodes.len())
-            .filter(|index| {
-                answers[*index]
-                    .as_ref()
-                    .ok()
-                    .and_then(|response| failure(&response.value))
-                    .is_some_and(|failure| failure.code == FailureCode::UnknownRequest)
-            })
-            .collect();
-        let legacy_nodes: Vec<NodeIndex> = legacy.iter().map(|index| nodes[*index]).collect();
-        let retried = self.ask_values(to_each(&hello, &legacy_nodes), RESPONSE_TIMEOUT)?;
-        for (index, answer) in legacy.into_iter().zip(retried) {
-            answers[index] = answer;
-        }
+    ) -> Result<Vec<Result<Handshake, HandshakeError>>, TestbedError> {
+        let requests = nodes.iter().map(|node| (*node, Request::Hello)).collect();
+        let answers = self.ask_values(requests, RESPONSE_TIMEOUT)?;
         Ok(answers
             .into_iter()
             .zip(nodes)
             .map(|(answer, node)| {
-                let answer = answer?;
+                let answer = answer.map_err(HandshakeError::Failed)?;
                 self.note_clock(*node, &answer);
                 read(answer.value).inspect(|hello| self.log_handshake(*node, hello))
             })
@@ -102,15 +87,15 @@ impl HostTestbed {
             }
         };
         tracing::debug!(
-            agent = hello.program.version,
+            agent = hello.version,
             "[{}] using interface {}, as {reason}",
             host.name,
             hello.place.interface
         );
     }
 
-    /// Sends each request that its agent supports, and fails the others without sending them.
-    pub(super) fn ask_once(
+    /// Sends requests to agents, each after the settings that it needs.
+    pub(super) fn ask_agents(
         &mut self,
         requests: Vec<(NodeIndex, Request)>,
     ) -> Result<NodeResponses, TestbedError> {
@@ -119,12 +104,7 @@ impl HostTestbed {
         let mut values = Vec::new();
         for (node, request) in requests {
             self.recovery.note_request(&self.nodes, node, &request);
-            let refusal = self
-                .refusal(node, &request)
-                .or_else(|| self.undelayed_network(node, &request));
-            let caveat = self.agent_versions[node]
-                .as_ref()
-                .and_then(|agent| agent.caveat(&request));
+            let refusal = self.undelayed_network(node, &request);
             if refusal.is_none() {
                 // An agent handles requests in order, so the settings need no round trip.
                 if let Some(settings) = self.settings_for(node, &request) {
@@ -132,17 +112,17 @@ impl HostTestbed {
                 }
                 values.push((node, request));
             }
-            refusals.push((node, refusal, caveat));
+            refusals.push((node, refusal));
         }
         let mut answers = self.ask_values(values, timeout)?.into_iter();
         Ok(refusals
             .into_iter()
-            .map(|(node, refusal, caveat)| {
+            .map(|(node, refusal)| {
                 if let Some(why) = refusal {
                     return Err(why);
                 }
                 let answer = answers.next().ok_or("the agent did not respond")??;
-                let mut response = with_caveat(self.read(node, answer)?, caveat);
+                let mut response = self.read(answer)?;
                 if let Response::Status(status) = &mut response {
                     self.adopt_status(node, status);
                     self.recovery.held.on_status(node, status);
@@ -152,20 +132,20 @@ impl HostTestbed {
             .collect())
     }
 
-    /// Returns why a request cannot be sent to this agent, or `None` if the agent supports it.
-    pub(super) fn refusal(&self, node: NodeIndex, request: &Request) -> Option<String> {
-        self.agent_versions[node]
-            .as_ref()
-            .and_then(|agent| agent.refusal(request, UPGRADE_ADVICE))
-    }
-
     /// Returns the reason to refuse a request if a container has joined a second network while its
     /// keeper (the agent's daemon) impairs only one interface. Clearing is still allowed.
     fn undelayed_network(&self, node: NodeIndex, request: &Request) -> Option<String> {
         let interface = &self.interfaces.get(node)?.as_ref()?.interface;
         let is_partial =
             self.starter.inventory.hosts[node].has_all_interfaces() && interface != ALL_INTERFACES;
-        let is_harmless = request.protocol().is_none() && *request != Request::Status;
+        let is_harmless = matches!(
+            request,
+            Request::Hello
+                | Request::Ready
+                | Request::Clear
+                | Request::Reserve { .. }
+                | Request::Release
+        );
         (is_partial && !is_harmless).then(|| {
             format!(
                 "the container has joined another network, but only {interface} has delays; clear \
@@ -174,50 +154,24 @@ impl HostTestbed {
         })
     }
 
-    /// Parses an agent's answer, converting the error responses of older agents into current
-    /// messages.
-    fn read(&self, node: NodeIndex, timed_response: TimedResponse) -> Result<Response, String> {
-        let agent = self.agent_versions[node].as_ref();
-        match longhaul_core::json::from_value(timed_response.value) {
-            Ok(Response::Failed(why)) => Ok(Response::Failed(match agent {
-                Some(agent) => agent.explain(self.explain_pod_failure(why), UPGRADE_ADVICE),
-                None => why,
-            })),
+    fn read(&self, answer: TimedResponse) -> Result<Response, String> {
+        match longhaul_core::json::from_value(answer.value) {
+            Ok(Response::Failed(why)) => Ok(Response::Failed(self.explain_pod_failure(why))),
             Ok(response) => Ok(response),
-            Err(error) => {
-                let version = agent.map_or("of unknown version", |agent| &agent.version);
-                Err(format!(
-                    "cannot parse the response of the agent (longhaul {version}): {error}"
-                ))
-            }
+            Err(error) => Err(format!("cannot parse the response of the agent: {error}")),
         }
     }
 }
 
-/// Pairs each of the `nodes` with a copy of `request`.
-fn to_each(request: &Value, nodes: &[NodeIndex]) -> Vec<(NodeIndex, Value)> {
-    nodes.iter().map(|node| (*node, request.clone())).collect()
-}
-
-fn failure(answer: &Value) -> Option<RequestFailure> {
-    longhaul_core::json::from_ref::<RequestFailure>(answer.get("failed")?).ok()
-}
-
-fn read(mut answer: Value) -> Result<Handshake, String> {
-    if let Some(failure) = failure(&answer) {
-        return Err(failure.message);
+fn read(mut answer: Value) -> Result<Handshake, HandshakeError> {
+    if let Ok(RequestFailure { message, .. }) = longhaul_core::json::from_ref(&answer["failed"]) {
+        return Err(HandshakeError::Failed(message));
     }
-    let hello = answer.get_mut("hello").map_or_default(Value::take);
-    let version = hello
-        .get("version")
-        .and_then(Value::as_str)
-        .unwrap_or("of unknown version")
-        .to_owned();
-    longhaul_core::json::from_value(hello).map_err(|error| {
-        format!(
-            "cannot parse the handshake of the agent (longhaul {version}): {error}; \
-             {UPGRADE_ADVICE}"
-        )
+    if answer["hello"]["protocol"] != PROTOCOL {
+        return Err(HandshakeError::OtherProtocol);
+    }
+    longhaul_core::json::from_value(answer["hello"].take()).map_err(|error| {
+        HandshakeError::Failed(format!("cannot parse the handshake of the agent: {error}"))
     })
 }
 
@@ -229,18 +183,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parses_handshake_of_any_version() {
-        let place = json!({"interface": "eth0", "addresses": ["10.0.0.1"]});
-        let first = json!({"hello": {"version": "0.1.0", "abilities": {}, "boot": "b", "now_realtime_ns": 1, "place": place}});
-        assert_eq!(read(first).unwrap().program.protocols, ProtocolRange::FIRST);
-        let later = json!({"hello": {"version": "9", "protocols": {"oldest": 2, "newest": 9}, "boot": "b", "place": place, "strange": 1}});
-        let protocols = read(later).unwrap().program.protocols;
-        assert_eq!((protocols.oldest, protocols.newest), (2, 9));
+    fn only_the_own_protocol_is_accepted() {
+        let hello = |protocol: Option<u32>| {
+            let place = json!({"interface": "eth0", "addresses": ["10.0.0.1"]});
+            json!({"hello": {"version": "9", "protocol": protocol, "boot": "b", "place": place}})
+        };
+        assert_eq!(read(hello(Some(PROTOCOL))).unwrap().version, "9");
+        for other in [None, Some(PROTOCOL - 1), Some(PROTOCOL + 1)] {
+            assert_eq!(read(hello(other)), Err(HandshakeError::OtherProtocol));
+        }
         let failed = read(json!({"failed": {"message": "no"}}));
-        assert_eq!(failed, Err("no".to_owned()));
-        let error = read(json!("ready")).unwrap_err();
-        assert!(error.starts_with(
-            "cannot parse the handshake of the agent (longhaul of unknown version): "
-        ));
+        assert_eq!(failed, Err(HandshakeError::Failed("no".to_owned())));
     }
 }

@@ -9,7 +9,7 @@
 use std::time::{Duration, Instant};
 
 use super::{HostTestbed, RESPONSE_TIMEOUT};
-use longhaul_agent::hold_request::{self, DelayHolder, HoldRequest};
+use longhaul_agent::hold_request::{DelayHolder, HoldRequest};
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::log::OrLog;
 use longhaul_core::sanitize::OneLine;
@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-pub(super) struct LockConflict {
+struct LockConflict {
     node: NodeIndex,
     by: String,
     since: String,
@@ -85,7 +85,7 @@ impl HostTestbed {
 
     /// Tries to lock all `nodes`. If another client holds one, releases the locks from that node
     /// onwards, and returns the index of the node and the owner of its lock.
-    pub(super) fn try_lock(
+    fn try_lock(
         &mut self,
         nodes: &[NodeIndex],
     ) -> Result<Option<(usize, LockConflict)>, TestbedError> {
@@ -122,11 +122,10 @@ impl HostTestbed {
         Ok(first)
     }
 
-    /// Registers `holder` on all hosts as the command that keeps their delays in place. Skips older
-    /// agents that do not support this.
+    /// Registers `holder` on all hosts as the command that keeps their delays in place.
     pub(super) fn hold_all(&mut self, holder: &DelayHolder) -> Result<(), TestbedError> {
         let mut nodes = self.lock_order();
-        nodes.retain(|node| self.is_connected(*node) && self.speaks(*node, hold_request::PROTOCOL));
+        nodes.retain(|node| self.is_connected(*node));
 
         // A hold lasts as long as its session. Two commands that each got some of the hosts from an
         // exiting third would wait for each other, so the first host decides who may go on.
@@ -152,13 +151,6 @@ impl HostTestbed {
             }
         }
         Ok(())
-    }
-
-    /// Returns `true` if the agent of a host understands this session protocol.
-    pub fn speaks(&self, node: NodeIndex, protocol: u32) -> bool {
-        self.agent_versions[node]
-            .as_ref()
-            .is_some_and(|agent| agent.protocols.newest >= protocol)
     }
 
     /// Releases this client's locks on these hosts. Answers are ignored, as closing the session

@@ -7,7 +7,6 @@ use longhaul_testbed::layout::HostLayout;
 use longhaul_testbed::phrases::first_items;
 
 const IN_LOGIN: &str = "the agent cannot leave its login, so with `KillUserProcesses=yes`, changes end when this command does; it needs root and busctl";
-const OLD_AGENT: &str = "the older agent may bypass the host's own shaping; to replace it, clear the hosts, and use --push from then on";
 
 /// Returns each warning once, with the hosts that it concerns.
 pub(super) fn find(layout: &HostLayout) -> Vec<Message> {
@@ -19,13 +18,8 @@ pub(super) fn find(layout: &HostLayout) -> Vec<Message> {
         .enumerate()
         .filter(|(_, host)| host.is_surveyed())
     {
-        for (applies, text) in [
-            (host.survey.is_in_login, IN_LOGIN),
-            (!host.survey.uses_root_qdisc, OLD_AGENT),
-        ] {
-            if applies {
-                places.entry(text).or_default().push(host.name.clone());
-            }
+        if host.survey.is_in_login {
+            places.entry(IN_LOGIN).or_default().push(host.name.clone());
         }
 
         for (name, interface) in &host.survey.interfaces {

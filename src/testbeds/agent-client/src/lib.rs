@@ -49,7 +49,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-pub use self::agent_pods::{follow_pods, needs_earlier_form};
+pub use self::agent_pods::follow_pods;
+pub use self::agent_upgrade::Push;
 pub use self::connector::{connect_target, starts};
 pub use self::panic_cleanup::{clean_all, sweep_hosts};
 pub use self::ssh::RemoteShell;
@@ -61,6 +62,7 @@ use self::agent_script::NeededRights;
 use self::agent_upgrade::SessionStarter;
 use self::agentless_hosts::NO_AGENT;
 use self::clock::MonotonicClock;
+use self::handshake::{Handshake, HandshakeError};
 use self::local_namespaces::LocalNamespaces;
 use self::member_state::MemberState;
 use self::observer::Observer;
@@ -68,7 +70,6 @@ use self::recovery::Recovery;
 use self::session::{Session, SessionEvent};
 use self::ssh::SshCommandBuilder;
 use crate::inventory::{Host, HostAccess, Inventory};
-use longhaul_agent::peer_version::PeerVersion;
 use longhaul_agent::protocol::InterfaceInfo;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_testbed::layout::HostLayout;
@@ -107,7 +108,7 @@ pub struct HostTestbed {
     /// The boot ID of each host's kernel; empty if unknown.
     boot_ids: Vec<String>,
     /// The version of each host's agent, if the handshake succeeded.
-    agent_versions: Vec<Option<PeerVersion>>,
+    agent_versions: Vec<Option<String>>,
     incoming: Receiver<(NodeIndex, SessionEvent)>,
     clock: MonotonicClock,
     last_id: u64,
@@ -128,16 +129,14 @@ pub struct HostTestbed {
 impl HostTestbed {
     /// Connects to all hosts of an inventory concurrently.
     ///
-    /// An agent of this `version` is preferred, but any with a compatible protocol is accepted.
-    /// With `push`, this program is first copied to the hosts as their agent, which requires ssh.
-    /// An unresponsive host does not fail the connection, only later requests to it.
+    /// An agent of this `version` is preferred, but any with the same protocol is accepted. An
+    /// unresponsive host does not fail the connection, only later requests to it.
     pub fn connect(
         inventory: &Inventory,
         shell: &RemoteShell,
         version: &str,
-        push: bool,
     ) -> Result<Self, TestbedError> {
-        Self::connect_with(inventory, shell, version, push, None)
+        Self::connect_with(inventory, shell, version, Push::Never, None)
     }
 
     /// Connects to hosts that keep their members, in order to maintain their delays.
@@ -150,7 +149,7 @@ impl HostTestbed {
             inventory,
             shell,
             longhaul_core::program::version(),
-            false,
+            Push::Never,
             Some(members),
         )
     }
@@ -159,7 +158,7 @@ impl HostTestbed {
         inventory: &Inventory,
         shell: &RemoteShell,
         version: &str,
-        push: bool,
+        push: Push,
         members: Option<MemberState>,
     ) -> Result<Self, TestbedError> {
         let (mut hosts, reached) = Self::prepare(inventory, shell, version, push, members)?;
@@ -173,7 +172,7 @@ impl HostTestbed {
         inventory: &Inventory,
         shell: &RemoteShell,
         version: &str,
-        push: bool,
+        mut push: Push,
         mut members: Option<MemberState>,
     ) -> Result<(Self, Vec<NodeIndex>), TestbedError> {
         let ssh = SshCommandBuilder::new(shell);
@@ -182,7 +181,7 @@ impl HostTestbed {
         let configs = ssh.read_configs(&found.hosts);
         let mut pushed = jump_hosts::try_each_once(&ssh, &found.hosts, &configs);
         let mut warnings = Vec::new();
-        if push {
+        if push.copies_first() {
             warnings = agent_push::push_all(&found.hosts, &mut pushed, &ssh, version)?;
         }
 
@@ -190,8 +189,11 @@ impl HostTestbed {
         if let Some(members) = &mut members {
             if members.purpose == ConnectPurpose::Inspect {
                 rights = NeededRights::Measure;
+                if push == Push::IfNeeded {
+                    push = Push::Never;
+                }
             }
-            members.push_warnings = warnings;
+            members.push_messages = warnings;
             members.host_names = configs.into_iter().map(|config| config.host_name).collect();
         }
 
@@ -214,7 +216,7 @@ impl HostTestbed {
                 inventory: found,
                 ssh,
                 version: version.to_owned(),
-                pushed: push,
+                push,
                 rights,
                 incoming: sender,
             },
@@ -253,22 +255,26 @@ impl HostTestbed {
 
     /// Performs the handshake on the new sessions of these hosts.
     fn greet(&mut self, nodes: &[NodeIndex]) -> Result<(), TestbedError> {
+        let mut outdated = Vec::new();
         for (&node, hello) in nodes.iter().zip(self.handshake(nodes)?) {
             match hello {
-                Ok(hello) => {
-                    let is_new = self.boot_ids[node] != hello.boot || !self.is_ssh_host(node);
-                    self.recovery.held.on_return(node, is_new);
-                    self.boot_ids[node] = hello.boot;
-                    self.agent_versions[node] = Some(hello.program);
-                    self.interfaces[node] = Some(hello.place);
-                }
-                Err(why) => match self.sudo_refusal(node) {
-                    Some(refusal) => self.lose(node, &format!("{refusal}. Without sudo, {why}")),
-                    None => self.lose(node, &why),
-                },
+                Ok(hello) => self.admit(node, hello),
+                Err(HandshakeError::OtherProtocol) if self.may_upgrade() => outdated.push(node),
+                Err(error) => self.turn_away(node, &error),
             }
         }
-        Ok(())
+        if outdated.is_empty() {
+            return Ok(());
+        }
+        self.upgrade(&outdated)
+    }
+
+    fn admit(&mut self, node: NodeIndex, hello: Handshake) {
+        let is_new = self.boot_ids[node] != hello.boot || !self.is_ssh_host(node);
+        self.recovery.held.on_return(node, is_new);
+        self.boot_ids[node] = hello.boot;
+        self.agent_versions[node] = Some(hello.version);
+        self.interfaces[node] = Some(hello.place);
     }
 
     /// Returns the unreachable hosts, each with the reason.

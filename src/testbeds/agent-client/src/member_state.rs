@@ -8,7 +8,8 @@ use serde_json::json;
 
 use super::{HostTestbed, node_list};
 use crate::inventory::Host;
-use longhaul_agent::host_protocol::{HostSettings, PROTOCOL, ROUTED_INTERFACES};
+use longhaul_agent::difference::Difference;
+use longhaul_agent::host_protocol::{HostSettings, ROUTED_INTERFACES};
 use longhaul_agent::protocol::{NodeStatus, Request};
 use longhaul_core::message::Message;
 use longhaul_core::topology::{NodeIndex, NodeName};
@@ -28,7 +29,7 @@ pub struct MemberState {
     given_interfaces: Vec<String>,
     /// The name or address that ssh's configuration gives to each host.
     pub(super) host_names: Vec<Option<String>>,
-    pub(super) push_warnings: Vec<Message>,
+    pub(super) push_messages: Vec<Message>,
     /// The last membership that each host reported. It outlasts a restart of the host.
     pub(super) stored: Vec<Option<Membership>>,
     /// True if another command has chosen other addresses since the nodes were built.
@@ -57,7 +58,7 @@ impl MemberState {
             purpose,
             given_interfaces,
             host_names: Vec::new(),
-            push_warnings: Vec::new(),
+            push_messages: Vec::new(),
             stored: vec![None; hosts],
             is_stale: false,
             layout: HostLayout::default(),
@@ -261,7 +262,7 @@ impl HostTestbed {
                 .missed_route(node, &interfaces, |address| impairs(&status.row, address));
             status
                 .differences
-                .extend(missed.map(|missed| format!("{missed}; apply them again")));
+                .extend(missed.map(Difference::MissedRoute));
         }
         let own = |known: &Membership| known.members[known.own].node.clone();
         members.is_stale |= members.stored[node].as_ref().map(own) != Some(own(&stored));
@@ -288,10 +289,7 @@ impl HostTestbed {
         {
             return Some(Request::Configure(Box::new(earlier.settings.clone())));
         }
-        let members = self
-            .members
-            .as_ref()
-            .filter(|_| self.speaks(node, PROTOCOL))?;
+        let members = self.members.as_ref()?;
         let membership = match request {
             Request::Apply { row, .. } => Some(self.membership(members, node, row)),
             Request::Replay(_) => Some(self.membership(members, node, &Row::default())),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::session::Session;
 use super::{HostConnection, HostTestbed};
-use longhaul_agent::host_protocol::HIDDEN_KEEPER;
+use longhaul_agent::difference::Difference;
 use longhaul_agent::protocol::{NodeStatus, Request, RequestMessage};
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeIndex;
@@ -127,7 +127,7 @@ impl HostTestbed {
     ) -> Result<(), TestbedError> {
         let mut nodes = Vec::new();
         for (&node, status) in statuses {
-            if status.differences.iter().any(|text| text == HIDDEN_KEEPER)
+            if status.differences.contains(&Difference::HiddenKeeper)
                 && self.starter.inventory.hosts[node].sudo
                 && self.is_ssh_host(node)
                 && self.sudo_refusal(node).is_none()

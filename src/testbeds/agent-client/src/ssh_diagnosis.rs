@@ -2,7 +2,7 @@
 //! Performs no I/O.
 
 use crate::agent_script::SUDO_FAILED;
-use longhaul_agent::request_failure::STOPPED_BY_PANIC;
+use longhaul_agent::request_failure::{EXIT_STOPPED, RequestFailure};
 use longhaul_testbed::node_loss::{LossKind, NodeLoss};
 
 /// The exit code with which ssh reports its own errors. Any other code is the remote program's.
@@ -86,9 +86,8 @@ pub(super) fn describe(code: Option<i32>, stderr: &str) -> NodeLoss {
         .map(str::trim)
         .filter(|line| !line.is_empty())
         .collect();
-    // Released text: an agent gives the reason for its end only as a message.
-    if let Some(line) = last_containing(&lines, STOPPED_BY_PANIC) {
-        let reason = line.strip_prefix("error: ").unwrap_or(line);
+    if code == Some(EXIT_STOPPED.into()) {
+        let reason = RequestFailure::stopped();
         return NodeLoss::new(LossKind::Stopped, format!("the agent has ended: {reason}"));
     }
     let ssh_failed = code == Some(SSH_FAILED) || code.is_none();
@@ -305,7 +304,7 @@ mod tests {
             (127, "", LossKind::Other),
             (0, "", LossKind::Other),
             (2, "Connection refused", LossKind::Other),
-            (2, STOPPED_BY_PANIC, LossKind::Stopped),
+            (3, "", LossKind::Stopped),
         ] {
             assert_eq!(describe(Some(code), stderr).kind, kind, "{stderr}");
         }

@@ -55,8 +55,8 @@ pub(super) fn starts_session(remote: &str) -> bool {
 /// How long a host keeps its delays after the controller stops sending heartbeats.
 const LEASE: &str = "10s";
 
-/// Returns the agent's arguments for a session on host `node`. With `renew`, a keeper (the agent's
-/// daemon) of an earlier version is replaced first.
+/// Returns the agent's arguments for a session on host `node`. With `renew`, a running keeper
+/// (the agent's daemon) is replaced first.
 pub(super) fn session_args(inventory: &Inventory, node: NodeIndex, renew: bool) -> Vec<String> {
     let mut args = vec!["session".to_owned(), "--interface".to_owned()];
     match &inventory.hosts[node].interface {

@@ -37,7 +37,8 @@ choose_agent() {
   # One that only root can run remains the last resort.
   agent=$(command -v "${named:-longhaul-agent}") || agent=$named;
   if [ -n "$is_fixed" ]; then
-    consider "$agent";
+    # A session only relays to the keeper, whereas trials need the copy of an upgrade.
+    consider "$agent" || [ -z "$needs_trials" ] || consider "$pushed";
     return;
   fi;
   # Rules of sudo name installed programs. `longhaul-agent` may lack the commands of trials.
@@ -81,9 +82,9 @@ require_agent() {
   exit 127;
 };
 
-# Prints the option that chooses the interfaces. Agents know `--by-route` from 0.6.0 on.
+# Prints the option that chooses the interfaces.
 route_option() {
-  if [ -n "$by_route" ] && [ $rank -ge 6000 ]; then
+  if [ -n "$by_route" ]; then
     echo --by-route;
     return;
   fi;
@@ -105,7 +106,6 @@ start_agent() {
   code=$?;
   [ $code = 1 ] || [ $code = 127 ] || exit $code;
   echo "$sudo_failed$agent" >&2;
-  # An agent up to 0.6.0 cannot tell its rights, and may have capabilities.
-  { [ "$needed" = change ] && [ -n "$has" ]; } || exec "$agent" $flag "$@";
+  [ "$needed" = change ] || exec "$agent" $flag "$@";
   exit 1;
 };

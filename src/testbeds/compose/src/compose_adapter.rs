@@ -13,23 +13,19 @@ use super::compose::{self, ENGINES, StoppedContainer};
 use super::project_nodes::{KIND, ProjectNodes};
 use super::reconciler::Reconciler;
 use super::rule_state::RuleState;
-use longhaul_agent::protocol::ReplayRequest;
 use longhaul_agent_client::delay_record::DelayRecord;
 use longhaul_agent_client::{RemoteShell, connect_target};
 use longhaul_core::log::OrLog;
 use longhaul_core::message::{Message, Role, with_role};
 use longhaul_core::topology::Node;
-use longhaul_network::intended::{
-    IntendedNetwork, LookupNode, NameScope, Regions, RuleChange, Rules,
-};
-use longhaul_shaping::Row;
+use longhaul_network::intended::{IntendedNetwork, LookupNode, NameScope, Regions, RuleChange};
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::port::{
     AdapterStatus, ClaimKind, ConnectPurpose, ConnectedTestbed, DelayFollower, DelayGap,
     DelayHolder, FaultWitness, LockOwnerSettings, MonitorEvent, NamesInFiles, NodeTracker,
-    OperationReport, ReplayStorage, RuleEditOutcome, TestbedAdapter, TestbedFacts, TestbedIdentity,
-    TestbedLock, UnresolvedDelays, agent_rules, change_on_agents, follow_restarts, in_order,
-    keep_for, mismatch, missing_entry, refresh_on_agents, regions_of, wait_for_hold,
+    OperationReport, RuleEditOutcome, TestbedAdapter, TestbedFacts, TestbedIdentity, TestbedLock,
+    UnresolvedDelays, change_on_agents, follow_restarts, in_order, keep_for, mismatch,
+    missing_entry, refresh_on_agents, regions_of, wait_for_hold,
 };
 use longhaul_testbed::transaction::MatrixRefresh;
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
@@ -136,7 +132,7 @@ impl ComposeSelector {
     fn target(&self, project_nodes: ProjectNodes) -> Result<ConnectedTestbed, TestbedError> {
         let identity = identity(&self.name);
         let inventory = project_nodes.inventory(&self.name)?;
-        connect_target(identity, &inventory, RemoteShell::Here, false, |_| {
+        connect_target(identity, &inventory, RemoteShell::Here, |_| {
             Box::new(ComposeAdapter {
                 selector: self.clone(),
                 project_nodes,
@@ -284,14 +280,6 @@ impl TestbedAdapter for ComposeAdapter {
         )
     }
 
-    fn notes(&self, _rows: &[Row]) -> Vec<Message> {
-        Vec::new()
-    }
-
-    fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
-        agent_rules(testbed)
-    }
-
     fn change(
         &mut self,
         testbed: &mut dyn Testbed,
@@ -340,14 +328,6 @@ impl TestbedAdapter for ComposeAdapter {
         }
         self.start_follower(delays, stay)?;
         Ok(report)
-    }
-
-    fn replay_storage(
-        &self,
-        _nodes: &[Node],
-        _timelines: &dyn Fn() -> Vec<ReplayRequest>,
-    ) -> Result<ReplayStorage, TestbedError> {
-        Ok(ReplayStorage::Agents)
     }
 
     fn tracker(&mut self) -> Option<&mut dyn NodeTracker> {

@@ -52,7 +52,7 @@ impl ContainerWatcher {
             } => Ok(Self {
                 record: hold_record(&inventory, None, listed, stay)?,
                 testbed: Box::new(if ssh.is_empty() {
-                    HostTestbed::connect(&inventory, &RemoteShell::Here, version(), false)?
+                    HostTestbed::connect(&inventory, &RemoteShell::Here, version())?
                 } else {
                     HostTestbed::connect_as_members(&inventory, &RemoteShell::Ssh(ssh))?
                 }),
@@ -87,7 +87,6 @@ impl ContainerWatcher {
                     &inventory,
                     &RemoteShell::Here,
                     version(),
-                    false,
                 )?);
                 reconciler.step(&mut testbed, true)?;
                 Ok(Self {

@@ -326,7 +326,7 @@ impl Reconciler {
         }
         self.hand_over(&mut **testbed, &project_nodes, &interfaces)?;
         let inventory = project_nodes.inventory(&self.project)?;
-        let mut hosts = HostTestbed::connect(&inventory, &RemoteShell::Here, version(), false)?;
+        let mut hosts = HostTestbed::connect(&inventory, &RemoteShell::Here, version())?;
         if let Some((node, why)) = hosts.lost().next() {
             return Err(format!("container `{}`: {why}", inventory.hosts[node].name).into());
         }

@@ -5,27 +5,20 @@ use std::time::Duration;
 use std::time::SystemTime;
 
 use crate::followed_lists;
-use longhaul_agent::protocol::ReplayRequest;
 use longhaul_agent_client::inventory::{HostAccess, Inventory};
 use longhaul_agent_client::member_state::MemberState;
 use longhaul_agent_client::panic_cleanup::sweep_hosts;
-use longhaul_agent_client::{HostTestbed, RemoteShell};
-use longhaul_core::message::Message;
-use longhaul_core::name_lookup;
+use longhaul_agent_client::{HostTestbed, Push, RemoteShell};
 use longhaul_core::program::version;
-use longhaul_core::topology::{Node, NodeIndex, NodeName};
-use longhaul_network::intended::{
-    IntendedNetwork, LookupNode, NameScope, Regions, RuleChange, Rules,
-};
-use longhaul_shaping::Row;
+use longhaul_core::topology::{Node, NodeName};
+use longhaul_network::intended::{IntendedNetwork, LookupNode, NameScope, Regions, RuleChange};
 use longhaul_testbed::membership::has_network;
 use longhaul_testbed::port::{
     AdapterStatus, ClaimKind, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayHolder,
-    FaultWitness, NamesInFiles, NodeTracker, OperationReport, ReplayStorage, RuleEditOutcome,
-    TestbedAdapter, TestbedFacts, TestbedIdentity, TestbedSelection, TrialNodes, UnresolvedDelays,
-    agent_rules, fit_members, keep_for, mismatch, refresh_on_agents, regions_of, wait_for_hold,
+    NamesInFiles, OperationReport, RuleEditOutcome, TestbedAdapter, TestbedFacts, TestbedIdentity,
+    TestbedSelection, TrialNodes, UnresolvedDelays, fit_members, keep_for, mismatch,
+    refresh_on_agents, regions_of, wait_for_hold,
 };
-use longhaul_testbed::reachability::is_this_machine;
 use longhaul_testbed::transaction::{AgentStore, MatrixRefresh, RuleEdit, commit};
 use longhaul_testbed::{Testbed, TestbedError};
 
@@ -36,8 +29,7 @@ const SSH_VARIABLE: &str = "LONGHAUL_SSH";
 #[derive(Debug, Clone)]
 pub struct InventorySelection {
     pub inventory: Inventory,
-    /// True if this program is first copied to the hosts to serve as their agent.
-    pub push: bool,
+    pub push: Push,
     /// The only interfaces to impair on the hosts of a list; empty for all that they share.
     pub interfaces: Vec<String>,
 }
@@ -67,38 +59,6 @@ impl InventorySelection {
             .hosts
             .iter()
             .any(|host| host.reach.is_local())
-    }
-
-    /// Fails if one of the `cut` paths carries an ssh session of this machine, which `heal` needs.
-    /// Only agents before 0.6.0 would cut it.
-    fn refuse_lockout(
-        &self,
-        nodes: &[Node],
-        cut: &[(NodeIndex, NodeIndex)],
-    ) -> Result<(), TestbedError> {
-        let Some(own) = nodes.iter().position(is_this_machine) else {
-            return Ok(());
-        };
-        for (node, host) in self.inventory.hosts.iter().enumerate() {
-            let is_cut = cut.contains(&(own, node)) || cut.contains(&(node, own));
-            if !is_cut || host.reach != HostAccess::Program {
-                continue;
-            }
-            let mut targets = name_lookup::addresses(&host.ssh.host).into_iter().flatten();
-            if targets.any(|target| {
-                nodes[node]
-                    .prefixes()
-                    .iter()
-                    .any(|net| net.contains(&target))
-            }) {
-                return Err(mismatch(format!(
-                    "the partition would cut this machine (`{}`) off from `{}`, so longhaul could \
-                     not remove the partition later; run longhaul on another machine",
-                    nodes[own].name, host.name
-                )));
-            }
-        }
-        Ok(())
     }
 
     fn connect_hosts(&self, purpose: ConnectPurpose) -> Result<HostTestbed, TestbedError> {
@@ -164,6 +124,10 @@ impl TestbedSelection for InventorySelection {
         ))
     }
 
+    fn prepare_dry_run(&mut self) {
+        self.push = self.push.for_dry_run();
+    }
+
     fn connect_for_trials(&self, names: &[NodeName]) -> Result<TrialNodes, TestbedError> {
         super::trial_nodes::connect(self.clone(), names)
     }
@@ -177,7 +141,13 @@ impl TestbedSelection for InventorySelection {
         if !dry_run {
             followed_lists::forget(&self.inventory)?;
         }
-        sweep_hosts(&self.inventory, &self.shell(), self.push, dry_run).map(Some)
+        sweep_hosts(
+            &self.inventory,
+            &self.shell(),
+            self.push.copies_first(),
+            dry_run,
+        )
+        .map(Some)
     }
 }
 
@@ -233,14 +203,6 @@ impl TestbedAdapter for InventorySelection {
         })
     }
 
-    fn notes(&self, _rows: &[Row]) -> Vec<Message> {
-        Vec::new()
-    }
-
-    fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
-        agent_rules(testbed)
-    }
-
     fn change(
         &mut self,
         testbed: &mut dyn Testbed,
@@ -251,14 +213,6 @@ impl TestbedAdapter for InventorySelection {
         let scope = self.scope(testbed.nodes());
         if !change.only_removes() {
             check_layout(testbed)?;
-        }
-        let is_outdated = testbed
-            .layout()
-            .is_none_or(|layout| !layout.outdated.is_empty());
-        if is_outdated && change.cuts() {
-            // An invalid partition is reported below.
-            let paths = self.rules(testbed)?.record(change, &scope, regions, &[]);
-            self.refuse_lockout(&scope.nodes, &paths.unwrap_or_default())?;
         }
 
         // Lists may overlap, whereas an inventory describes one network.
@@ -315,22 +269,6 @@ impl TestbedAdapter for InventorySelection {
             followed_lists::follow(&self.inventory, self.ssh(), stay, has_network)?;
         }
         Ok(report)
-    }
-
-    fn replay_storage(
-        &self,
-        _nodes: &[Node],
-        _timelines: &dyn Fn() -> Vec<ReplayRequest>,
-    ) -> Result<ReplayStorage, TestbedError> {
-        Ok(ReplayStorage::Agents)
-    }
-
-    fn tracker(&mut self) -> Option<&mut dyn NodeTracker> {
-        None
-    }
-
-    fn fault_witness(&mut self) -> Option<&mut dyn FaultWitness> {
-        None
     }
 }
 

@@ -70,7 +70,7 @@ pub(crate) fn forget(inventory: &Inventory) -> Result<(), TestbedError> {
 
 /// Returns `true` if all the containers should have an applied network.
 pub(crate) fn expects_delays(inventory: &Inventory) -> bool {
-    // The record of an inventory with a network has no entries, nor has any that 0.5.0 wrote.
+    // The record of an inventory with a network has no entries.
     if DelayRecord::read(&inventory.testbed).is_some_and(|record| record.listed.is_empty()) {
         return true;
     }

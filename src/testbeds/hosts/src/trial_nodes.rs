@@ -26,7 +26,12 @@ pub(super) fn connect(
     Ok(TrialNodes {
         testbed: list.connect(ConnectPurpose::Apply)?,
         launcher: ProgramLauncher::Remote {
-            launchers: starts(&list.inventory, &list.shell(), version(), list.push),
+            launchers: starts(
+                &list.inventory,
+                &list.shell(),
+                version(),
+                list.push.copies_first(),
+            ),
             mark: Some(MARK),
         },
     })

@@ -1,26 +1,18 @@
 //! The testbed adapter for labs.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use super::job_evidence::FaultNotice;
 use super::{Lab, find_running, folder, program_control};
-use longhaul_agent::protocol::ReplayRequest;
-use longhaul_core::message::{Message, results};
-use longhaul_core::topology::Node;
-use longhaul_network::intended::{
-    IntendedNetwork, LookupNode, NameScope, Regions, RuleChange, Rules,
-};
-use longhaul_shaping::Row;
+use longhaul_core::message::results;
+use longhaul_network::intended::LookupNode;
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::link_counters::SharedLinks;
 use longhaul_testbed::port::{
     AdapterStatus, ClaimKind, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayHolder,
-    FaultWitness, LockOwnerSettings, NamesInFiles, NodeTracker, OperationReport, ReplayStorage,
-    RuleEditOutcome, TestbedAdapter, TestbedFacts, TestbedIdentity, TestbedLock, TestbedSelection,
-    UnresolvedDelays, agent_rules, change_on_agents, keep_for, refresh_on_agents,
+    FaultWitness, LockOwnerSettings, NamesInFiles, OperationReport, TestbedAdapter, TestbedFacts,
+    TestbedIdentity, TestbedLock, TestbedSelection,
 };
-use longhaul_testbed::transaction::MatrixRefresh;
 use longhaul_testbed::{Testbed, TestbedError};
 
 /// Selects a running lab by name. Defaults to the lab named by `LONGHAUL_LAB`, and then to the only
@@ -89,23 +81,11 @@ impl TestbedAdapter for LabAdapter {
             delays_all_addresses: true,
             shared_links: folder(&self.name)
                 .ok()
-                .and_then(|folder| SharedLinks::in_folder(&folder)),
+                .map(|folder| SharedLinks::in_folder(&folder)),
             tcp: super::lab_tcp_settings(&self.name),
             names_in_files: NamesInFiles::Own,
             advice_on_mismatch: None,
         }
-    }
-
-    fn fit(&self, table: IntendedNetwork, _source: &str) -> Result<IntendedNetwork, TestbedError> {
-        Ok(table)
-    }
-
-    fn regions(&self) -> Regions {
-        Regions::default()
-    }
-
-    fn scope(&self, nodes: &[Node]) -> NameScope {
-        NameScope::new(nodes, &Regions::default())
     }
 
     fn claim(
@@ -133,58 +113,6 @@ impl TestbedAdapter for LabAdapter {
             kept: results(failures).collect(),
             ..AdapterStatus::default()
         })
-    }
-
-    fn notes(&self, _rows: &[Row]) -> Vec<Message> {
-        Vec::new()
-    }
-
-    fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
-        agent_rules(testbed)
-    }
-
-    fn change(
-        &mut self,
-        testbed: &mut dyn Testbed,
-        identity: &TestbedIdentity,
-        change: &RuleChange,
-        regions: &Regions,
-    ) -> Result<RuleEditOutcome, TestbedError> {
-        let scope = self.scope(testbed.nodes());
-        change_on_agents(testbed, identity, scope, change, regions)
-    }
-
-    fn refresh(
-        &mut self,
-        testbed: &mut dyn Testbed,
-        identity: &TestbedIdentity,
-        _delays: &UnresolvedDelays,
-        matrix: &MatrixRefresh,
-    ) -> Result<RuleEditOutcome, TestbedError> {
-        let scope = self.scope(testbed.nodes());
-        refresh_on_agents(testbed, identity, scope, matrix)
-    }
-
-    fn detach(
-        &mut self,
-        testbed: &mut dyn Testbed,
-        identity: &TestbedIdentity,
-        _delays: Option<&UnresolvedDelays>,
-        stay: Duration,
-    ) -> Result<OperationReport, TestbedError> {
-        keep_for(testbed, identity, stay)
-    }
-
-    fn replay_storage(
-        &self,
-        _nodes: &[Node],
-        _timelines: &dyn Fn() -> Vec<ReplayRequest>,
-    ) -> Result<ReplayStorage, TestbedError> {
-        Ok(ReplayStorage::Agents)
-    }
-
-    fn tracker(&mut self) -> Option<&mut dyn NodeTracker> {
-        None
     }
 
     fn fault_witness(&mut self) -> Option<&mut dyn FaultWitness> {

@@ -24,9 +24,9 @@ use super::preflight::{killed_by_seccomp, require_proc};
 use super::uplink_error::UplinkError;
 use super::{holder_error, registry, uplink};
 use longhaul_agent::line_io::write_json;
-use longhaul_agent::peer_version::{PeerVersion, ProtocolRange, with_caveat};
+use longhaul_agent::peer_version::{PROTOCOL, PeerVersion};
 use longhaul_agent::process_control::receive_files;
-use longhaul_agent::protocol::{Request, Response};
+use longhaul_agent::protocol::Request;
 use longhaul_core::child::{Child, Start};
 use longhaul_core::log::{self, Verbosity};
 use longhaul_core::message::Message;
@@ -49,9 +49,6 @@ const LEASE: Span = Span::from_millis(10_000);
 const LEASE_VARIABLE: &str = "LONGHAUL_LAB_LEASE";
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// Advice added to errors from a lab that an earlier longhaul version started.
-const UPGRADE_ADVICE: &str = "restart the lab with this version of longhaul";
 
 /// A connection to a running lab. Dropping the connection that started the lab stops the lab,
 /// unless the lab was detached.
@@ -262,15 +259,15 @@ impl Lab {
         let _ = io::copy(&mut self.reader, &mut io::sink());
     }
 
-    /// Parses an agent's response. Adds upgrade advice to failures caused by an older longhaul
-    /// version.
-    fn read(&self, request: &Request, response: serde_json::Value) -> Result<Response, String> {
-        match longhaul_core::json::from_value(response).map_err(|error| error.to_string())? {
-            Response::Failed(why) => Ok(Response::Failed(
-                self.info.program.explain(why, UPGRADE_ADVICE),
-            )),
-            response => Ok(with_caveat(response, self.info.program.caveat(request))),
+    /// Fails for a lab of another protocol, which can only be listed and stopped.
+    pub(super) fn require_own_protocol(&self) -> Result<(), TestbedError> {
+        if self.info.program.is_compatible() {
+            return Ok(());
         }
+        Err(TestbedError::new(
+            ErrorKind::Unsupported,
+            self.info.other_protocol(),
+        ))
     }
 
     pub(super) fn exchange(
@@ -287,6 +284,9 @@ impl Lab {
     }
 
     fn send(&mut self, ask: LabRequest<impl Serialize>) -> Result<u64, TestbedError> {
+        if !ask.is_in_every_protocol() {
+            self.require_own_protocol()?;
+        }
         self.next_id += 1;
         let id = self.next_id;
         let log = Verbosity::current();
@@ -296,7 +296,7 @@ impl Lab {
             id,
             ask,
             log,
-            protocol: ProtocolRange::OWN.newest,
+            protocol: PROTOCOL,
         };
         serde_json::to_writer(&mut output, &message).map_err(|error| lost(error.into()))?;
         output.write_all(b"\n").map_err(lost)?;

@@ -17,8 +17,6 @@ pub(super) struct ClientMessage<R = Value> {
     /// Asks for the lines that an agent logs for a relayed request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log: Option<Verbosity>,
-    /// The client's newest protocol. Clients before protocol 12 leave it out.
-    #[serde(default)]
     pub protocol: u32,
 }
 
@@ -59,6 +57,13 @@ pub(super) enum LabRequest<R = Value> {
     Stop,
 }
 
+impl<R> LabRequest<R> {
+    /// Returns `true` for the requests that list and stop a lab, whose form never changes.
+    pub(super) const fn is_in_every_protocol(&self) -> bool {
+        matches!(self, Self::Info | Self::Stop)
+    }
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct LabResponseMessage {
     pub id: u64,
@@ -95,8 +100,19 @@ pub struct LabInfo {
     /// The lab's start time, in RFC 3339 format.
     pub since: String,
     /// The version of longhaul that runs the lab.
-    #[serde(default)]
     pub program: PeerVersion,
+}
+
+impl LabInfo {
+    /// Returns the error for a command that speaks another protocol than this lab.
+    pub(super) fn other_protocol(&self) -> String {
+        let Self { name, program, .. } = self;
+        format!(
+            "lab `{name}` runs longhaul {}, which speaks another protocol; stop it with \
+             `longhaul lab down {name}`, and start it again",
+            program.version
+        )
+    }
 }
 
 /// The first message from a new lab process, which reports whether the lab has started.

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use longhaul_agent::difference::Difference;
 use longhaul_core::topology::NodeName;
 use longhaul_testbed::port::{CLEARED, DelayGap};
 
@@ -59,12 +60,9 @@ fn lacks_delays(status: &Value) -> bool {
 
 /// Returns a difference in `status` that may let packets pass undelayed. An interface that a test
 /// has taken down passes none.
-fn leak(status: &Value) -> Option<&str> {
-    // Released text: a status lists its differences only as sentences.
-    let link_down = format!("{} is down", super::NODE_INTERFACE);
-    status["differences"]
-        .as_array()?
-        .iter()
-        .filter_map(Value::as_str)
-        .find(|difference| !difference.starts_with(&link_down))
+fn leak(status: &Value) -> Option<Difference> {
+    longhaul_core::json::from_ref::<Vec<Difference>>(status.get("differences")?)
+        .ok()?
+        .into_iter()
+        .find(|difference| !matches!(difference, Difference::InterfaceDown(_)))
 }

@@ -20,19 +20,14 @@ use longhaul_network::intended::{Expiry, NameScope, Regions, Rules};
 use longhaul_shaping::Row;
 use longhaul_tc::nftables::TableLifetime;
 use longhaul_testbed::TestbedError;
-use longhaul_testbed::evidence::{FaultMeter, FaultRecord, PacketCounter, WireRecord};
+use longhaul_testbed::evidence::{FaultMeter, FaultRecord, PacketCounter};
 use longhaul_testbed::network_namespace::run_in;
 
-/// The file in the folder of a lab that collects evidence. Labs of earlier versions cannot be
-/// asked.
+/// The file in the folder of a lab that counts the packets of faults.
 pub(super) const MARKER: &str = "evidence";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct LabEvidence {
-    #[serde(
-        serialize_with = "WireRecord::write_all",
-        deserialize_with = "WireRecord::read_all"
-    )]
     pub(super) faults: Vec<FaultRecord>,
     pub(super) crossings: UnixCrossings,
 }
@@ -50,10 +45,10 @@ pub(super) enum FaultNotice {
 
 impl FaultNotice {
     pub(super) fn send(self, lab: &mut Lab) -> Result<(), TestbedError> {
-        if let LabResponse::Failed { message } = lab.exchange(LabRequest::Fault(self))? {
-            tracing::debug!("the lab of an earlier version does not count this fault: {message}");
+        match lab.exchange(LabRequest::Fault(self))? {
+            LabResponse::Done => Ok(()),
+            other => Err(super::client::unexpected(other)),
         }
-        Ok(())
     }
 }
 

@@ -9,16 +9,19 @@ use longhaul_testbed::enclosing_job::LAB_VARIABLE;
 use longhaul_testbed::node_marker::enclosing_lab;
 use longhaul_testbed::{ErrorKind, TestbedError};
 
-/// The start of the default name of a `wrap`. Older versions take it for a temporary lab too.
+/// The start of the default name of a `wrap`.
 const WRAPPER_PREFIX: &str = "run-wrap-";
 
 /// Connects to the lab `name`. Defaults to the lab named by `LONGHAUL_LAB`, then to the lab on
 /// whose node this process runs, then to the only running lab, and then to the only `wrap`.
 pub fn find_running(name: Option<&str>) -> Result<Lab, TestbedError> {
-    find(name, only_wrapper)
+    let lab = find(name, only_wrapper)?;
+    lab.require_own_protocol()?;
+    Ok(lab)
 }
 
-/// Like [`find_running`], for a caller that may stop the lab: it never picks another's `wrap`.
+/// Like [`find_running`], for a caller that may stop the lab: it never picks another's `wrap`,
+/// and accepts any protocol.
 pub fn find_except_wrappers(name: Option<&str>) -> Result<Lab, TestbedError> {
     find(name, |others| {
         Err(TestbedError::new(ErrorKind::NoSuchLab, no_default(others)))

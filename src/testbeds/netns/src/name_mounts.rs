@@ -15,7 +15,6 @@ use nix::sys::statvfs::{FsFlags, statvfs};
 
 use super::name_service::is_name_file;
 use super::program::BindMount;
-use longhaul_core::log::OrLog;
 
 /// Interval between attempts while a file is missing, as its return causes no event.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -37,8 +36,6 @@ impl NameMounts {
     pub(super) fn watch(mounts: &[BindMount]) -> io::Result<Self> {
         let table = File::open("/proc/self/mountinfo")?;
         set_propagation("/", MsFlags::MS_SHARED)?;
-        // `lab exec` of 0.5.0 and earlier mounts a node's `/sys` without leaving the group first.
-        set_propagation("/sys", MsFlags::MS_SLAVE).or_log("cannot keep mounts on /sys private");
         let mut watched = Self {
             mounts: mounts
                 .iter()

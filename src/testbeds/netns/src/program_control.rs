@@ -201,7 +201,6 @@ pub struct ProgramStatus {
     pub log: PathBuf,
     #[serde(rename = "exitCode")]
     pub exit_code: Option<i32>,
-    #[serde(default)]
     pub state: ProgramState,
     /// The number of restarts after a failure, if there were any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -219,18 +218,12 @@ pub struct ProgramList {
 pub fn list(lab: &str) -> Result<Vec<ProgramStatus>, TestbedError> {
     let file = folder(lab)?.join(LIST);
     let read = fs::read(&file).and_then(|bytes| Ok(longhaul_core::json::from_slice(&bytes)?));
-    let ProgramList { mut programs } = match read {
+    let ProgramList { programs } = match read {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         read => read
             .map_err(|error| remedy::reading(&file, error))
             .map_err(system(format!("cannot read {}", file.display())))?,
     };
-    // The labs of earlier versions list no states.
-    for program in &mut programs {
-        if program.exit_code.is_some() && program.state == ProgramState::Running {
-            program.state = ProgramState::Ended;
-        }
-    }
     Ok(programs)
 }
 

@@ -85,11 +85,6 @@ impl RegistryEntry {
     /// Registers the lab `name`, replacing any files left by a dead lab of that name.
     pub(super) fn create(name: &str) -> Result<Self, TestbedError> {
         check_name(name)?;
-        let former = runtime_folder::entry(name);
-        if former != root().join(name) {
-            remove_if_dead(&former);
-        }
-
         make_root()?;
         let folder = runtime_folder::entry(name);
         let entry = Self::acquire(&folder).map_err(in_folder(&folder))?;

@@ -21,9 +21,9 @@ use super::control_protocol::{
 use super::delay_gap_log::DelayGapLog;
 use super::job_evidence::EvidenceCollector;
 use super::lock_queue::LockQueue;
-use longhaul_agent::earlier_form;
 use longhaul_agent::lease::LeaseTime;
 use longhaul_agent::line_io::LineStream;
+use longhaul_agent::peer_version::PROTOCOL;
 use longhaul_agent::process_control::{ProcessHandle, ready, send_files};
 use longhaul_agent::protocol::{CancelMessage, ResponseMessage};
 use longhaul_agent::request_failure::RequestFailure;
@@ -54,8 +54,6 @@ pub(super) struct RequestRelay<'a> {
     host: &'a dyn NodeOperations,
     listener: UnixListener,
     clients: BTreeMap<u64, LineStream>,
-    /// The clients that need the [`earlier_form`] of responses.
-    earlier_clients: BTreeSet<u64>,
     next_client: u64,
     /// The agent of each node; `None` after it has exited.
     agents: Vec<Option<SupervisedProcess>>,
@@ -125,7 +123,6 @@ impl<'a> RequestRelay<'a> {
             host,
             listener,
             clients,
-            earlier_clients: BTreeSet::new(),
             next_client: FIRST_CLIENT + 1,
             agents,
             exit_reasons: BTreeMap::new(),
@@ -236,17 +233,16 @@ impl<'a> RequestRelay<'a> {
         match longhaul_core::json::from_slice(&line) {
             Ok(message) => self.handle(client, message),
             Err(error) => {
-                // The ID can be parsed even if the request is from a later version.
+                // The ID can be parsed even if the request is from another version.
                 let id =
                     longhaul_core::json::from_slice(&line).map_or(0, |RequestHeader { id }| id);
-                self.fail(client, id, RequestFailure::unknown_request(error).message);
+                self.fail(client, id, RequestFailure::invalid_request(error).message);
             }
         }
     }
 
     fn drop_client(&mut self, client: u64) {
         self.clients.remove(&client);
-        self.earlier_clients.remove(&client);
         self.is_out_of_files = false;
         self.lock_queue.leave(client, self.epoch.elapsed());
         self.grant_lock();
@@ -260,8 +256,8 @@ impl<'a> RequestRelay<'a> {
     }
 
     fn handle(&mut self, client: u64, line: ClientMessage) {
-        if line.protocol < earlier_form::CURRENT_FORM {
-            self.earlier_clients.insert(client);
+        if line.protocol != PROTOCOL && !line.ask.is_in_every_protocol() {
+            return self.fail(client, line.id, self.info.other_protocol());
         }
 
         let response = match line.ask {
@@ -349,12 +345,7 @@ impl<'a> RequestRelay<'a> {
                 evidence.observe_response(node, &line.response);
             }
             if let Some(PendingRequest { client, id, .. }) = self.pending.remove(&line.id) {
-                let ResponseMessage {
-                    mut response, log, ..
-                } = line;
-                if self.earlier_clients.contains(&client) {
-                    earlier_form::convert(&mut response);
-                }
+                let ResponseMessage { response, log, .. } = line;
                 let tell = LabResponse::Relayed { response };
                 self.send(client, &LabResponseMessage { id, tell, log });
             }

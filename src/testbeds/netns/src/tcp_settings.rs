@@ -186,8 +186,7 @@ fn sysctl(file: &'static str) -> impl FnOnce(io::Error) -> TcpSettingsError {
     move |error| TcpSettingsError::Sysctl { file, error }
 }
 
-/// Returns the settings with which the running lab `name` started. Labs of earlier versions
-/// have not recorded them.
+/// Returns the settings with which the running lab `name` started.
 pub fn lab_tcp_settings(name: &str) -> Option<EffectiveTcpSettings> {
     let bytes = fs::read(registry::folder(name).ok()?.join(FILE)).ok()?;
     longhaul_core::json::from_slice(&bytes).ok()

@@ -50,7 +50,6 @@ pub(super) struct UnixCrossings {
     /// The reason why some may be missing.
     pub(super) blind_spot: Option<String>,
     /// Names a served socket, whose short connections polling would miss.
-    #[serde(default)]
     pub(super) polling_note: Option<String>,
 }
 

@@ -2,7 +2,6 @@
 
 use super::node_operations::{NodeFailure, OperationError};
 use super::{Testbed, TestbedError};
-use longhaul_agent::peer_version::WHOLE_SEGMENTS_CAVEAT;
 use longhaul_agent::protocol::{ApplyOutcome, NodeStatus, Request, Response};
 use longhaul_core::topology::Node;
 use longhaul_matrix::DelayMatrix;
@@ -155,10 +154,7 @@ pub(crate) fn backend_note<'a>(
 ) -> Option<String> {
     let noteworthy: Vec<ApplyOutcome> = nodes
         .filter(|(before, (old, new), outcome)| match outcome.backend {
-            Backend::Userspace => {
-                *before == Some(Backend::Netem)
-                    || (old != new && outcome.reason.ends_with(WHOLE_SEGMENTS_CAVEAT))
-            }
+            Backend::Userspace => *before == Some(Backend::Netem),
             Backend::Netem => {
                 old != new
                     && (NetemDeviation::in_change(old, new).is_some()
@@ -172,10 +168,7 @@ pub(crate) fn backend_note<'a>(
 
 /// Returns a note if netem applies impairments that it does not emulate exactly.
 pub fn netem_caveats(outcomes: &[ApplyOutcome]) -> Option<String> {
-    // Agents append the deviations to the reason for their choice.
-    let deviating = outcomes
-        .iter()
-        .filter(|outcome| outcome.backend == Backend::Netem && outcome.reason.contains("; "));
+    let deviating = outcomes.iter().filter(|outcome| outcome.has_caveats);
     let deviating: Vec<ApplyOutcome> = deviating.cloned().collect();
     (!deviating.is_empty()).then(|| backends_in_words(&deviating))
 }
@@ -243,6 +236,7 @@ mod tests {
                     Response::Applied(ApplyOutcome {
                         backend,
                         reason: String::new(),
+                        has_caveats: false,
                         operations: 1,
                     })
                 }

@@ -21,7 +21,7 @@ pub struct HostView {
     /// The names by which ssh reaches the host.
     pub ssh_names: Vec<String>,
     pub ssh: Option<SshConnection>,
-    /// Empty for containers, and for hosts that are lost or have an older agent.
+    /// Empty for containers, and for hosts that are lost.
     pub survey: Survey,
     /// The only interfaces that may be impaired; empty for any.
     pub allowed: Vec<String>,
@@ -38,8 +38,6 @@ pub struct HostLayout {
     pub owners: BTreeMap<IpAddr, Option<NodeIndex>>,
     /// The member that the ssh connection to each host comes from, or that forwards it.
     pub ssh_origins: BTreeMap<NodeIndex, (NodeIndex, SshConnection)>,
-    /// The hosts whose agents are too old to look up networks or to keep members.
-    pub outdated: Vec<NodeIndex>,
     /// The current addresses of the hosts that have others than their peers impair.
     pub moved: BTreeMap<NodeIndex, Node>,
     /// For a command that only observes, the ssh hosts. Those that are lost have the addresses

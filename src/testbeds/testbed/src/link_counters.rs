@@ -16,10 +16,10 @@ pub struct SharedLinks {
 }
 
 impl SharedLinks {
-    /// Returns `None` for a lab of an earlier version, which has no central line.
-    pub fn in_folder(folder: &Path) -> Option<Self> {
-        let socket = folder.join(SOCKET);
-        socket.exists().then_some(Self { socket })
+    pub fn in_folder(folder: &Path) -> Self {
+        Self {
+            socket: folder.join(SOCKET),
+        }
     }
 
     /// Returns the counters of each direction of each link that the lab has had.

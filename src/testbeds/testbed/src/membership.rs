@@ -302,28 +302,3 @@ pub fn is_replaying(status: &NodeStatus) -> bool {
     let phase = status.replay.as_ref().map(|replay| replay.phase);
     matches!(phase, Some(ReplayPhase::Armed | ReplayPhase::Running))
 }
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use longhaul_agent::protocol::{Response, ResponseMessage};
-
-    use super::*;
-
-    #[test]
-    fn reads_the_members_that_release_0_6_stored() {
-        let replies = longhaul_harness::fixtures::text("0.6.0", "agent/4-status.replies.jsonl");
-        let last = replies.lines().last().unwrap();
-        let reply: ResponseMessage<Response> = longhaul_core::json::from_str(last).unwrap();
-        let Response::Status(status) = reply.response else {
-            panic!("expected a status: {last}");
-        };
-
-        let membership = Membership::read(&status).unwrap();
-
-        let members = membership.members.iter();
-        let names: Vec<&str> = members.map(|member| member.node.name.as_str()).collect();
-        assert_eq!(names, ["paris", "oslo", "tokyo"]);
-        assert_eq!(membership.own, 0);
-    }
-}

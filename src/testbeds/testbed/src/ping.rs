@@ -5,7 +5,6 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::{Duration, Instant};
 
 use crate::{OperationError, Testbed};
-use longhaul_agent::peer_version::ProtocolRange;
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Span, nanos};
@@ -47,11 +46,8 @@ fn attempt(
     lead: Duration,
 ) -> Result<Replies, OperationError> {
     let asked = Instant::now();
-    let hello = Request::Handshake {
-        protocols: ProtocolRange::OWN,
-    };
     let clocks = testbed.ask_some(
-        targets.keys().map(|node| (*node, hello.clone())).collect(),
+        targets.keys().map(|node| (*node, Request::Hello)).collect(),
         |response| match response {
             Response::Hello {
                 now_realtime_ns, ..

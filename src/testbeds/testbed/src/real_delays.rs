@@ -1,8 +1,8 @@
 //! [`RealDelays`]: the latency that the network between hosts has by itself, to which applied
 //! delays add.
 //!
-//! It can only be measured before they are applied, so each agent keeps that of its paths. For
-//! agents before 0.6.0, it is in a file next to the lab directories.
+//! It can only be measured before they are applied, so each host keeps that of its paths. The
+//! agents of a cluster keep no members, so theirs is in a file next to the lab directories.
 
 use std::collections::BTreeMap;
 use std::fs;

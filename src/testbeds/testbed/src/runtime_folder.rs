@@ -19,35 +19,29 @@ const OWN_ROOT: u32 = 0o1700;
 /// How long to retry locking a lab's name. Processes that list labs may hold the lock briefly.
 pub const LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The folders from before this process entered a user namespace.
-static PINNED: OnceLock<(PathBuf, Option<PathBuf>)> = OnceLock::new();
+/// The folder from before this process entered a user namespace.
+static PINNED: OnceLock<PathBuf> = OnceLock::new();
 
-/// Keeps the present folders for the rest of this process. Call it before entering a user
+/// Keeps the present folder for the rest of this process. Call it before entering a user
 /// namespace, in which the user has another ID.
 pub fn pin() {
-    PINNED.get_or_init(find_candidates);
+    PINNED.get_or_init(find_root);
 }
 
-/// Returns the folder for this user's new labs.
+/// Returns the folder for this user's labs.
 pub fn root() -> PathBuf {
-    candidates().0
+    PINNED.get().cloned().unwrap_or_else(find_root)
 }
 
-fn candidates() -> (PathBuf, Option<PathBuf>) {
-    PINNED.get().cloned().unwrap_or_else(find_candidates)
-}
-
-/// Returns the folder for new labs, and the one that logins used up to version 0.6.0.
-///
 /// The folder depends on the user ID, as cron and sudo lack a login's variables. A login's own
 /// folder would also vanish at logout.
-fn find_candidates() -> (PathBuf, Option<PathBuf>) {
+fn find_root() -> PathBuf {
     let enclosing = crate::node_marker::enclosing_folder().and_then(Path::parent);
     if let Some(path) = std::env::var_os(ROOT_VARIABLE) {
-        return (path.into(), None);
+        return path.into();
     }
     if let Some(path) = enclosing.filter(|path| usable(path)) {
-        return (path.to_owned(), None);
+        return path.to_owned();
     }
 
     let mut uid = Uid::effective().as_raw();
@@ -56,20 +50,16 @@ fn find_candidates() -> (PathBuf, Option<PathBuf>) {
         // Inside a user namespace, only the name of the login's folder has the real ID.
         match login_uid(&path) {
             Some(real) => uid = real,
-            None => return (path.join("longhaul"), None),
+            None => return path.join("longhaul"),
         }
     }
 
     // The root user of a user namespace, as inside a lab, cannot write to /run.
-    let root = if uid == 0 && access("/run", AccessFlags::W_OK).is_ok() {
-        "/run/longhaul".to_owned()
+    if uid == 0 && access("/run", AccessFlags::W_OK).is_ok() {
+        "/run/longhaul".into()
     } else {
-        format!("/tmp/longhaul-{uid}")
-    };
-    (
-        root.into(),
-        Some(format!("/run/user/{uid}/longhaul").into()),
-    )
+        format!("/tmp/longhaul-{uid}").into()
+    }
 }
 
 fn login_uid(folder: &Path) -> Option<u32> {
@@ -81,27 +71,15 @@ fn login_uid(folder: &Path) -> Option<u32> {
         .ok()
 }
 
-/// Returns all folders in which this user may have labs.
-pub fn roots() -> impl Iterator<Item = PathBuf> {
-    let (root, former) = candidates();
-    [root].into_iter().chain(former)
-}
-
-fn trusted_roots() -> impl Iterator<Item = PathBuf> {
-    roots().filter(|root| check_root(root).is_ok())
-}
-
-/// Lists the contents of the folders that are safe to use.
+/// Lists the contents of the folder, if it is safe to use.
 pub fn entries() -> impl Iterator<Item = fs::DirEntry> {
-    trusted_roots().flat_map(fs::read_dir).flatten().flatten()
+    let root = root();
+    let listing = check_root(&root).and_then(|()| fs::read_dir(root));
+    listing.into_iter().flatten().flatten()
 }
 
-/// Returns the path of the entry `name`, or else the one at which to create it.
 pub fn entry(name: &str) -> PathBuf {
-    let mut paths = trusted_roots().map(|root| root.join(name));
-    paths
-        .find(|path| path.exists())
-        .unwrap_or_else(|| root().join(name))
+    root().join(name)
 }
 
 /// Fails if another user could have created an [`entry`].

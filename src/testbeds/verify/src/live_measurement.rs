@@ -255,7 +255,7 @@ fn take_drift(
         if has_network(&status.statuses[node]) {
             lines.push(format!("drift on `{}`: {why}", testbed.nodes()[node].name));
         } else {
-            status.silent.insert(node, why);
+            status.silent.insert(node, why.to_string());
         }
     }
     lines.into_iter()

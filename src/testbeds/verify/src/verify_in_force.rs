@@ -120,6 +120,7 @@ fn backends(status: &TestbedStatus) -> Vec<(usize, ApplyOutcome)> {
             let outcome = ApplyOutcome {
                 backend: status.backend?,
                 reason: "it was in use already".to_owned(),
+                has_caveats: false,
                 operations: 0,
             };
             Some((node, outcome))

@@ -264,8 +264,7 @@ impl DelaySession {
             ..host(&self.name, &self.name, Vec::from_iter(self.pod))?
         };
         let version = longhaul_core::program::version();
-        let mut hosts =
-            HostTestbed::connect(&inventory(vec![host]), &RemoteShell::Here, version, false)?;
+        let mut hosts = HostTestbed::connect(&inventory(vec![host]), &RemoteShell::Here, version)?;
         if let Some((_, why)) = hosts.lost().next() {
             bail!("{why}");
         }

@@ -93,7 +93,10 @@ where
                 result(
                     &current.spec,
                     &paths,
-                    report.first_refusal.as_deref(),
+                    report
+                        .first_refusal
+                        .as_ref()
+                        .map(|refusal| refusal.message.as_str()),
                     start,
                     &before.conditions,
                 )

@@ -214,13 +214,9 @@ impl NodeSelection {
 
     fn connect_nodes(&self, nodes: Vec<TestbedNode>) -> Result<ConnectedTestbed, TestbedError> {
         let shell = RemoteShell::Exec(self.kubectl.exec_in_set(TESTBED)?);
-        connect_target(
-            identity("--kube", "node"),
-            &hosts(&nodes)?,
-            shell,
-            false,
-            |_| Box::new(NodeTestbedAdapter::new(self.clone(), nodes)),
-        )
+        connect_target(identity("--kube", "node"), &hosts(&nodes)?, shell, |_| {
+            Box::new(NodeTestbedAdapter::new(self.clone(), nodes))
+        })
     }
 
     /// Deletes the `NodeDelays` objects of the selected nodes, whether or not their agents are

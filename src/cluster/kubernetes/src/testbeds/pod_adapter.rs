@@ -19,12 +19,11 @@ use longhaul_network::intended::{
 };
 use longhaul_shaping::Row;
 use longhaul_testbed::port::{
-    AdapterStatus, ClaimKind, ConnectPurpose, DelayHolder, FaultWitness, MonitorEvent,
-    NamesInFiles, NodeTracker, OperationReport, ReplayStorage, RuleEditOutcome, TestbedAdapter,
-    TestbedFacts, TestbedIdentity, UnresolvedDelays, agent_rules, in_order, keep_for, mismatch,
-    refresh_on_agents, refuse_node_settings, regions_of, wait_for_hold,
+    AdapterStatus, ClaimKind, ConnectPurpose, DelayHolder, MonitorEvent, NamesInFiles, NodeTracker,
+    ReplayStorage, RuleEditOutcome, TestbedAdapter, TestbedFacts, TestbedIdentity, agent_rules,
+    in_order, mismatch, refuse_node_settings, regions_of, wait_for_hold,
 };
-use longhaul_testbed::transaction::{AgentStore, MatrixRefresh, RuleEdit, commit};
+use longhaul_testbed::transaction::{AgentStore, RuleEdit, commit};
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 use std::cell::RefCell;
 use std::time::{Duration, Instant, SystemTime};
@@ -336,27 +335,6 @@ impl TestbedAdapter for PodTestbedAdapter {
         Ok(outcome)
     }
 
-    fn refresh(
-        &mut self,
-        testbed: &mut dyn Testbed,
-        identity: &TestbedIdentity,
-        _delays: &UnresolvedDelays,
-        matrix: &MatrixRefresh,
-    ) -> Result<RuleEditOutcome, TestbedError> {
-        let scope = self.scope(testbed.nodes());
-        refresh_on_agents(testbed, identity, scope, matrix)
-    }
-
-    fn detach(
-        &mut self,
-        testbed: &mut dyn Testbed,
-        identity: &TestbedIdentity,
-        _delays: Option<&UnresolvedDelays>,
-        stay: Duration,
-    ) -> Result<OperationReport, TestbedError> {
-        keep_for(testbed, identity, stay)
-    }
-
     fn replay_storage(
         &self,
         _nodes: &[Node],
@@ -368,9 +346,5 @@ impl TestbedAdapter for PodTestbedAdapter {
 
     fn tracker(&mut self) -> Option<&mut dyn NodeTracker> {
         Some(self)
-    }
-
-    fn fault_witness(&mut self) -> Option<&mut dyn FaultWitness> {
-        None
     }
 }

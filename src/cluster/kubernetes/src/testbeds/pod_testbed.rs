@@ -48,7 +48,7 @@ impl PodSelection {
 
     fn connect_pods(&self, selected: SelectedPods) -> Result<ConnectedTestbed, TestbedError> {
         let (inventory, shell) = self.hosts(&selected)?;
-        connect_target(pod_identity(), &inventory, shell, false, |hosts| {
+        connect_target(pod_identity(), &inventory, shell, |hosts| {
             Box::new(PodTestbedAdapter::new(self.clone(), selected, hosts))
         })
     }

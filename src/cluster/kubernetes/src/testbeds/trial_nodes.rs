@@ -36,7 +36,7 @@ pub(super) fn connect(
     let identity = identity("--kube", "node");
     let shell = RemoteShell::Exec(exec);
     Ok(TrialNodes {
-        testbed: connect_target(identity, &inventory, shell, false, |_| {
+        testbed: connect_target(identity, &inventory, shell, |_| {
             Box::new(FixedNodesAdapter::default())
         })?,
         launcher: ProgramLauncher::Remote {

@@ -210,8 +210,7 @@ impl TrialFiles {
             .map(drop)
     }
 
-    /// Returns the states of a node's hosted programs. Fails for a local node, and for one with an
-    /// earlier longhaul.
+    /// Returns the states of a node's hosted programs. Fails for a local node.
     pub fn hosted(&self, node: NodeIndex) -> anyhow::Result<Vec<(usize, HostedState)>> {
         let states = self.ask(node, &json!("hosted"))?;
         Ok(longhaul_core::json::from_value(states)?)
@@ -250,8 +249,7 @@ impl TrialFiles {
         Ok(ask(Path::new(&path))?)
     }
 
-    /// Returns a remote node's TCP settings, or `None` if it does not report them, as with an
-    /// earlier longhaul.
+    /// Returns a remote node's TCP settings, or `None` if it cannot read them.
     pub(super) fn tcp(&self, node: NodeIndex) -> Option<EffectiveTcpSettings> {
         longhaul_core::json::from_value(self.ask(node, &json!("tcp")).ok()?).ok()
     }
@@ -361,10 +359,6 @@ impl FileServerConnection {
             .context("a node's file server sent an invalid reply")?;
         self.has_answered = true;
         match answer.get("error").and_then(Value::as_str) {
-            Some(error) if error.starts_with("unknown variant") => bail!(
-                "a node runs an older longhaul that cannot transfer these files; on hosts, use \
-                 --push to copy this version there"
-            ),
             Some(error) => bail!("a file operation on a node failed: {error}"),
             None => Ok(answer["ok"].take()),
         }

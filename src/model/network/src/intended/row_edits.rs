@@ -7,7 +7,7 @@ use longhaul_core::topology::Node;
 use longhaul_core::yaml::YamlLocation;
 use longhaul_formats::read_bytes;
 use longhaul_matrix::MatrixError;
-use longhaul_shaping::{PacketSelector, PathOverride, Row};
+use longhaul_shaping::{PathOverride, Row};
 
 /// The result of a manual change: each node's new impairments, and the paths that changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,20 +70,6 @@ pub(super) fn problem(error: NetworkLoadError) -> ImpairmentFileErrorKind {
     match error {
         NetworkLoadError::File { problem, .. } => *problem,
         NetworkLoadError::Matrix(error) => ImpairmentFileErrorKind::Form(error.to_string()),
-    }
-}
-
-impl RowChanges {
-    /// Excludes each node's `protected` traffic from impairment in rows that were empty `before`
-    /// the change, and thus have no exclusions yet.
-    #[must_use]
-    pub fn protecting(mut self, before: &[Row], protected: &[Vec<PacketSelector>]) -> Self {
-        for (from, (row, before)) in self.rows.iter_mut().zip(before).enumerate() {
-            if before.paths.is_empty() {
-                *row = std::mem::take(row).protecting(protected, from);
-            }
-        }
-        self
     }
 }
 
@@ -230,17 +216,6 @@ mod tests {
         assert_eq!(paths, same.paths);
         assert_eq!(paths[0].before.all, paths[0].now.all);
         assert_ne!(paths[0].before.ports, paths[0].now.ports);
-    }
-
-    #[test]
-    fn impairing_empty_row_excludes_protected_traffic() {
-        let before = [Row::default(), Row::default(), Row::default()];
-        let vital: PacketSelector = "10.0.0.2 tcp:6443".parse().unwrap();
-        let protected = [vec![], vec![vital], vec![]];
-        let set = set(&before, ["n1", "n2"], false, &delay("60ms"));
-        let set = set.protecting(&before, &protected);
-        assert_eq!(set.rows[0].exclusions, [vital]);
-        assert_eq!(set.rows[2], Row::default());
     }
 
     fn link_change([rate, queue]: [&str; 2]) -> LinkChange {

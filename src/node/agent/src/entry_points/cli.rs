@@ -172,8 +172,7 @@ pub fn command() -> ExitCode {
         )
     });
     match code {
-        Ok(0) => ExitCode::SUCCESS,
-        Ok(_) => ExitCode::from(2),
+        Ok(code) => ExitCode::from(code),
         Err(error) => outcome(Err(error)),
     }
 }

@@ -38,6 +38,7 @@ use self::watchdog::WatchdogProcess;
 use super::hold_request::DelayHolder;
 use super::lease::{LeaseTable, LeaseTime};
 use super::process_control::ready;
+use super::request_failure::RequestFailure;
 use super::supervised_process::SupervisedProcess;
 use crate::host_protocol::HostSettings;
 use crate::kernel_node::RuleTimer;
@@ -72,11 +73,16 @@ pub(crate) trait HostKernel {
     fn work(&mut self, stream: UnixStream) -> i32;
     /// Removes all longhaul state, even if it is inconsistent or the interface is gone.
     fn sweep(&mut self) -> Result<(), CleanupError>;
-    /// Applies the impairments in `row` while the callback `meanwhile` runs. The callback receives
-    /// the longest delay in `row`.
-    fn stand_in(&mut self, row: &Row, meanwhile: &mut dyn FnMut(Delay)) -> Result<(), TcError>;
+    /// Impairs the interfaces of a keeper with these `settings` while the callback `meanwhile`
+    /// runs. The callback receives the longest delay in `row`.
+    fn stand_in(
+        &mut self,
+        row: &Row,
+        settings: &HostSettings,
+        meanwhile: &mut dyn FnMut(Delay),
+    ) -> Result<(), TcError>;
     /// Removes the leftovers of a process that was killed during [`stand_in`](Self::stand_in).
-    fn tidy(&mut self) -> Result<(), TcError>;
+    fn tidy(&mut self, settings: &HostSettings) -> Result<(), TcError>;
     /// Returns the interface's index, or `None` if it does not exist.
     fn index(&mut self) -> Option<u32>;
     /// Returns a descriptor that is readable when any interface changes, if that can be monitored.
@@ -133,7 +139,7 @@ pub(crate) struct AgentDaemon<'a> {
     next_request: u64,
     reconciler: Reconciler,
     /// The reason for a requested shutdown, which happens even if leases are still active.
-    shutdown_reason: Option<&'static str>,
+    shutdown_reason: Option<RequestFailure>,
 }
 
 #[derive(Clone, Copy)]
@@ -298,7 +304,7 @@ impl<'a> AgentDaemon<'a> {
             watchdog.shut_down();
         }
         for number in self.sessions.keys().copied().collect::<Vec<_>>() {
-            self.send_close(number, "");
+            self.send_close(number, &"".into());
         }
     }
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use super::request_forwarding::{PendingRequest, failure};
 use super::saved_replay::{SavedReplay, continues_replay, last_switch_ns};
 use super::{AgentDaemon, LeaseTime};
+use crate::difference::Difference;
 use crate::heartbeat::HeartbeatStatus;
 use crate::host_protocol::ROUTED_INTERFACES;
 use crate::keeper::watchdog::WatchdogProcess;
@@ -225,7 +226,7 @@ impl Reconciler {
     pub(super) fn extend_status(&self, response: &mut Response) {
         let missing = self
             .missing()
-            .map(|why| format!("the node's delays are not in place: {why}"));
+            .map(|why| Difference::NotApplied(why.to_owned()));
         match (response, missing) {
             (Response::Failed(failure), Some(missing)) => {
                 failure.message = format!("{}; {missing}", failure.message);
@@ -380,10 +381,10 @@ impl AgentDaemon<'_> {
             ClearProgress::UnderWay => {}
             ClearProgress::No if wanted => {}
             ClearProgress::No => {
-                if let Some(why) = self.shutdown_reason {
+                if let Some(why) = self.shutdown_reason.clone() {
                     let joined = self.sessions.iter().filter(|(_, session)| session.joined);
                     for number in joined.map(|(number, _)| *number).collect::<Vec<_>>() {
-                        self.dismiss(number, why);
+                        self.dismiss(number, &why);
                     }
                 } else if under_way {
                     return false;

@@ -6,13 +6,11 @@ use longhaul_core::log::{LogLine, OrLog, Verbosity};
 
 use super::saved_replay::continues_replay;
 use super::{AgentDaemon, LeaseTime};
-use crate::earlier_form::CURRENT_FORM;
 use crate::hold_request::HoldRequest;
 use crate::protocol::{
     CancelMessage, HeartbeatMessage, Request, RequestMessage, Response, ResponseMessage, is_alive,
 };
 use crate::protocol::{ReplayRequest, ReplayResumption};
-use crate::protocol_range::ProtocolRange;
 use crate::request_failure::RequestFailure;
 use crate::session::request_id;
 
@@ -129,7 +127,7 @@ impl AgentDaemon<'_> {
         match longhaul_core::json::from_str(&line) {
             Ok(message) => self.handle_request(session, message),
             Err(error) => {
-                let failure = RequestFailure::unknown_request(error);
+                let failure = RequestFailure::invalid_request(error);
                 self.answer(session, request_id(&line), Response::Failed(failure));
             }
         }
@@ -165,8 +163,6 @@ impl AgentDaemon<'_> {
         }
 
         match &mut request {
-            Request::Hello => self.note_protocols(session, ProtocolRange::FIRST),
-            Request::Handshake { protocols } => self.note_protocols(session, *protocols),
             Request::Detach { seconds } => {
                 let response = self.detach(session, Duration::from_secs(*seconds));
                 return self.answer(session, id, response);
@@ -196,12 +192,6 @@ impl AgentDaemon<'_> {
         );
     }
 
-    fn note_protocols(&mut self, session: u64, client: ProtocolRange) {
-        if let Some(session) = self.sessions.get_mut(&session) {
-            session.needs_earlier_form = client.newest < CURRENT_FORM;
-        }
-    }
-
     fn detach(&mut self, session: u64, stay: Duration) -> Response {
         let stay = if self.is_member() {
             self.leases.detach_now(session, stay, self.now())
@@ -220,7 +210,7 @@ impl AgentDaemon<'_> {
             .detached_until()
             .and_then(|until| until.checked_sub(self.now()));
         self.leases.cleared();
-        self.shutdown_reason = Some("the container's networks have changed");
+        self.shutdown_reason = Some("the container's networks have changed".into());
         let wanted = self.reconciler.hand_over();
         Response::HandedOver {
             wanted: wanted.map(Box::new),

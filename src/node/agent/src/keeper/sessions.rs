@@ -6,12 +6,11 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::{AgentDaemon, FIRST_SESSION, LeaseTime};
-use crate::earlier_form;
-use crate::handshake::{CloseMessage, HandshakeReply, HandshakeRequest, InterfaceOwner, SUPPORTED};
+use crate::handshake::{CloseMessage, HandshakeReply, HandshakeRequest, InterfaceOwner, PROTOCOL};
 use crate::interface_lock::SocketPeer;
 use crate::line_io::LineStream;
 use crate::protocol::{Response, ResponseMessage};
-use crate::request_failure::STOPPED_BY_PANIC;
+use crate::request_failure::RequestFailure;
 
 /// Minimum lease duration. With a shorter lease, a session on a busy machine could be mistaken for
 /// a dead one.
@@ -22,7 +21,6 @@ const MIN_LEASE: Duration = Duration::from_millis(100);
 /// Its first line is a handshake, after which it has joined, waits for the keeper's exit, or is
 /// closed. Only input after joining renews its lease. The end of its input releases its lease and
 /// its locks at once, although the connection may stay open for responses.
-#[allow(clippy::struct_excessive_bools)] // The flags are independent.
 pub(super) struct Session {
     pub(super) lines: LineStream,
     peer: SocketPeer,
@@ -31,8 +29,6 @@ pub(super) struct Session {
     pub(super) is_input_closed: bool,
     /// True if the session is waiting for the keeper to exit.
     awaits_exit: bool,
-    /// True if the client has announced a protocol that needs the [`earlier_form`].
-    pub(super) needs_earlier_form: bool,
 }
 
 /// Returns `true` for the testbed name of `--containers`. Such lists may overlap.
@@ -56,7 +52,6 @@ impl AgentDaemon<'_> {
                     joined: false,
                     is_input_closed: false,
                     awaits_exit: false,
-                    needs_earlier_form: false,
                 };
                 self.sessions.insert(self.next_session, session);
                 // Give the connection a lease, so that it is closed soon if it sends nothing.
@@ -99,7 +94,7 @@ impl AgentDaemon<'_> {
             self.drop_session(number);
         } else if let Some(error) = end {
             if error.kind() == io::ErrorKind::InvalidData {
-                return self.dismiss(number, &error.to_string());
+                return self.dismiss(number, &error.to_string().into());
             }
             self.leave(number);
         }
@@ -122,7 +117,7 @@ impl AgentDaemon<'_> {
                 }
             }
             Ok(HandshakeRequest::End) => {
-                self.shutdown_reason = Some(STOPPED_BY_PANIC);
+                self.shutdown_reason = Some(RequestFailure::stopped());
                 HandshakeReply::Ending
             }
             Ok(HandshakeRequest::Join {
@@ -155,11 +150,10 @@ impl AgentDaemon<'_> {
         now: LeaseTime,
     ) -> HandshakeReply {
         let mut refusal = None;
-        if !(SUPPORTED.oldest..=SUPPORTED.newest).contains(&protocol) {
+        if protocol != PROTOCOL {
             refusal = Some(format!(
-                "{} (this agent supports handshake protocols up to version {})",
+                "{} (this agent supports only version {PROTOCOL} of the handshake)",
                 self.holder().refusal(),
-                SUPPORTED.newest
             ));
         } else if testbed != self.config.testbed
             && !(is_container_list(testbed) && is_container_list(&self.config.testbed))
@@ -196,7 +190,6 @@ impl AgentDaemon<'_> {
             guardian: watchdog.map(|process| process.pid().as_raw()),
             sessions: joined.count(),
             detached_seconds: left.map(|left| left.as_secs()),
-            greetings: SUPPORTED,
         }
     }
 
@@ -238,16 +231,18 @@ impl AgentDaemon<'_> {
             && !last
             && !session.awaits_exit
         {
-            self.send_close(number, "");
+            self.send_close(number, &"".into());
             self.drop_session(number);
         }
     }
 
     /// Sends a session the reason for closing it. An empty reason means a normal close.
-    pub(super) fn send_close(&mut self, number: u64, why: &str) {
+    pub(super) fn send_close(&mut self, number: u64, why: &RequestFailure) {
         if let Some(session) = self.sessions.get_mut(&number) {
-            let farewell = why.to_owned();
-            let _ = session.lines.write_json(&CloseMessage { farewell });
+            let _ = session.lines.write_json(&CloseMessage {
+                farewell: why.message.clone(),
+                code: why.code,
+            });
         }
     }
 
@@ -265,14 +260,14 @@ impl AgentDaemon<'_> {
             if self.sessions.contains_key(&number) {
                 self.dismiss(
                     number,
-                    "the session expired: it sent no heartbeat within the lease timeout",
+                    &"the session expired: it sent no heartbeat within the lease timeout".into(),
                 );
             }
         }
     }
 
     /// Fails a session's pending requests with the reason `why`, and closes it.
-    pub(super) fn dismiss(&mut self, number: u64, why: &str) {
+    pub(super) fn dismiss(&mut self, number: u64, why: &RequestFailure) {
         let asked = self
             .pending
             .values()
@@ -281,7 +276,7 @@ impl AgentDaemon<'_> {
             .filter_map(super::PendingRequest::id)
             .collect::<Vec<_>>()
         {
-            self.answer(number, id, Response::Failed(why.into()));
+            self.answer(number, id, Response::Failed(why.clone()));
         }
         self.send_close(number, why);
         self.drop_session(number);
@@ -296,14 +291,7 @@ impl AgentDaemon<'_> {
         let Some(session) = self.sessions.get_mut(&number) else {
             return;
         };
-        let written = if session.needs_earlier_form {
-            let mut line = serde_json::json!(line);
-            earlier_form::convert(&mut line);
-            session.lines.write_json(&line)
-        } else {
-            session.lines.write_json(line)
-        };
-        if written.is_err() {
+        if session.lines.write_json(line).is_err() {
             self.drop_session(number);
         }
     }

@@ -4,13 +4,15 @@ use crate::protocol::ReplayRequest;
 use longhaul_shaping::timeline::RepeatCount;
 use longhaul_shaping::{
     Backend, BackendChoice, BackendChoiceError, KernelCapabilities, NetemDeviation, Row,
-    choose_for, choose_with,
+    choose_for, choose_with, has_netem_caveats,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct BackendDecision {
     pub(super) backend: Backend,
     pub(super) reason: String,
+    /// True if `reason` lists netem's deviations for a fixed row.
+    pub(super) has_caveats: bool,
     pub(super) is_automatic: bool,
 }
 
@@ -29,7 +31,11 @@ impl BackendSelector<'_> {
         let change = self
             .current
             .and_then(|(before, _)| NetemDeviation::in_change(before, row));
-        choose_with(self.choice, self.abilities, row, change).map(|chosen| self.complete(chosen))
+        let chosen = choose_with(self.choice, self.abilities, row, change)?;
+        Ok(BackendDecision {
+            has_caveats: chosen.0 == Backend::Netem && has_netem_caveats(row, change),
+            ..self.complete(chosen)
+        })
     }
 
     /// Chooses one backend for all steps of a timeline.
@@ -78,6 +84,7 @@ impl BackendSelector<'_> {
         BackendDecision {
             backend,
             reason,
+            has_caveats: false,
             is_automatic: self.choice == BackendChoice::Auto,
         }
     }
@@ -163,7 +170,10 @@ mod tests {
                 (Backend::Userspace, Backend::Netem)
             );
             assert!(
-                line.reason.contains(cause) && forced.reason.contains(cause),
+                line.reason.contains(cause)
+                    && forced.reason.contains(cause)
+                    && forced.has_caveats
+                    && !line.has_caveats,
                 "{cause}"
             );
             assert_eq!(

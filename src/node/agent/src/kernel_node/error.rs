@@ -1,6 +1,6 @@
 //! Errors of reading or changing a node's impairments.
 
-use crate::request_failure::{NO_INTERFACE, RequestFailure};
+use crate::request_failure::{FailureCode, RequestFailure};
 use longhaul_core::units::Span;
 use longhaul_shaping::timeline::write_moment;
 use longhaul_shaping::{BackendChoiceError, ShapingError};
@@ -32,9 +32,9 @@ pub(crate) enum NodeError {
     EmptyTimeline,
     #[error("cannot apply a timeline step, because none has been prepared on this node")]
     NotPrepared,
-    #[error("{NO_INTERFACE} `{0}`")]
+    #[error("this host has no interface `{0}`")]
     NoSuchInterface(String),
-    #[error("{NO_INTERFACE} that is connected to a network")]
+    #[error("this host has no interface that is connected to a network")]
     NoNetwork,
     #[error(
         "this container is in several networks, so one uplink or downlink limit cannot cover all \
@@ -67,6 +67,13 @@ pub(crate) enum NodeError {
 
 impl From<NodeError> for RequestFailure {
     fn from(error: NodeError) -> Self {
-        error.to_string().into()
+        let code = match error {
+            NodeError::NoSuchInterface(_) | NodeError::NoNetwork => FailureCode::NoInterface,
+            _ => FailureCode::Other,
+        };
+        Self {
+            message: error.to_string(),
+            code,
+        }
     }
 }

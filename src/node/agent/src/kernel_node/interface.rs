@@ -12,6 +12,7 @@ use self::differences::{describe_diff, destinations};
 use super::backend_selection::{BackendDecision, BackendSelector};
 use super::error::NodeError;
 use crate::central_line::DelayLineMode;
+use crate::difference::Difference;
 use crate::lab_link::LabLink;
 use crate::prober::MAY_BATCH;
 use crate::protocol::{
@@ -257,8 +258,12 @@ impl ShapedInterface {
     pub(super) fn status(&mut self) -> Result<NodeStatus, NodeError> {
         let current = self.tc()?.current()?;
         let wanted = self.wanted(&current)?;
+        let operations = describe_diff(&current, &wanted);
         let mut status = NodeStatus {
-            differences: describe_diff(&current, &wanted),
+            differences: operations
+                .into_iter()
+                .map(Difference::KernelObject)
+                .collect(),
             ..NodeStatus::default()
         };
         if let Some(last) = &self.applied {
@@ -300,7 +305,10 @@ impl ShapedInterface {
         self.preflight()?;
         let mode = self.mode_for_row(row, backend)?;
         let BackendDecision {
-            backend, reason, ..
+            backend,
+            reason,
+            has_caveats,
+            ..
         } = mode.decision.clone();
 
         self.hand_over(row, &mode)?;
@@ -308,6 +316,7 @@ impl ShapedInterface {
         Ok(ApplyOutcome {
             backend,
             reason,
+            has_caveats,
             operations,
         })
     }
@@ -478,6 +487,7 @@ impl ShapedInterface {
         Ok(ApplyOutcome {
             backend,
             reason,
+            has_caveats: false,
             operations,
         })
     }

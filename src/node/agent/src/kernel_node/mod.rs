@@ -14,12 +14,14 @@ use std::time::{Duration, SystemTime};
 use nix::time::ClockId;
 
 use self::error::NodeError;
+pub(crate) use self::interface::exemptions::Exemptions;
 use self::node_interfaces::NodeInterfaces;
 pub(crate) use self::node_interfaces::links;
 use self::rejected_traffic::NodeSurroundings;
 use self::rejections::Rejections;
 pub(crate) use self::rule_timer::RuleTimer;
 use self::rule_timer::Uptime;
+use crate::difference::Difference;
 use crate::host_protocol::{HostSettings, ROUTED_INTERFACES};
 use crate::lab_link::LabLink;
 use crate::protocol::{
@@ -292,13 +294,13 @@ impl NodeControl for KernelNode {
             .next()
             .is_some_and(|next| next + OVERDUE < uptime())
         {
-            status.differences.push("a rule has outlasted its end, as the agent cannot apply the others; clear the node".to_owned());
+            status.differences.push(Difference::OverdueRule);
         }
         let interface = &kernel.name;
         if self.expects_link && !tc::is_up(interface).map_err(NodeError::Tc)? {
-            status.differences.push(format!(
-                "{interface} is down; bring it up with: ip link set {interface} up"
-            ));
+            status
+                .differences
+                .push(Difference::InterfaceDown(interface.clone()));
         }
         Ok(status)
     }

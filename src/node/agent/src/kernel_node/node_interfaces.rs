@@ -6,6 +6,7 @@
 use super::error::NodeError;
 use super::interface::ShapedInterface;
 use super::interface::exemptions::Exemptions;
+use crate::difference::Difference;
 use crate::host_protocol::{HostSettings, ROUTED_INTERFACES};
 use crate::lab_link::LabLink;
 use crate::protocol::{
@@ -373,8 +374,7 @@ fn merge_applied(
 /// Merges the statuses of two interfaces of a node.
 fn merge_statuses(mut first: NodeStatus, second: NodeStatus) -> NodeStatus {
     if (first.backend, &first.row) != (second.backend, &second.row) {
-        let difference = "the node's interfaces do not all have the same delays";
-        first.differences.push(difference.to_owned());
+        first.differences.push(Difference::UnequalInterfaces);
     }
     first.differences.extend(second.differences);
     first.lateness = first.lateness + second.lateness;

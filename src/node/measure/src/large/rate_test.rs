@@ -107,7 +107,7 @@ impl PathRateResult {
     ) -> Self {
         let found = match report {
             None => Err(problem
-                .map_or("the agent is too old to measure rates", String::as_str)
+                .map_or("the sender has reported no rate", String::as_str)
                 .to_owned()),
             Some(report) => report.rate(intended).map_err(|why| why.to_string()),
         };

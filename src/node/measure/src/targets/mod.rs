@@ -148,7 +148,7 @@ impl TargetProber {
                 });
             }
         }
-        report.first_refusal = (!refusals.is_empty()).then(|| refusals.join("; "));
+        report.first_refusal = (!refusals.is_empty()).then(|| refusals.join("; ").into());
         Ok(TargetReport {
             probes: report,
             failures,
@@ -242,6 +242,6 @@ fn outcome_of_pings(report: ProbeReport) -> Outcome {
     Outcome {
         round_trips: report.sent.iter().map(round_trip).collect(),
         failure: is_unsent.then_some(OutageCause::Unsent),
-        refusal: report.first_refusal,
+        refusal: report.first_refusal.map(|refusal| refusal.message),
     }
 }

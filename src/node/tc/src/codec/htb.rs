@@ -9,9 +9,6 @@ pub(crate) const KIND: &str = "htb";
 /// Handle of longhaul's root qdisc: "lh" in ASCII. HTB treats a packet's priority as a class if the
 /// major numbers match, so this avoids common handles such as 1, 10 and 100.
 pub(crate) const ROOT: Handle = Handle::new(0x6c68, 0);
-/// Handle of a root qdisc created by an earlier release. Such a qdisc keeps this handle until it is
-/// deleted.
-pub(crate) const FORMER_ROOT: Handle = Handle::new(0x10, 0);
 
 const TCA_HTB_PARMS: u16 = 1;
 const TCA_HTB_INIT: u16 = 2;

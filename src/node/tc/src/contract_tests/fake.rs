@@ -2,7 +2,8 @@
 //! at every failure point.
 
 use super::*;
-use crate::{ApplyError, FakeTc};
+use crate::ApplyError;
+use crate::fake::FakeTc;
 
 #[test]
 fn fake_passes_contract() {

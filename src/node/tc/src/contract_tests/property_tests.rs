@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use proptest::prelude::*;
 
 use super::*;
-use crate::FakeTc;
+use crate::fake::FakeTc;
 use crate::test_oracle::{TestPacket, any_probe, any_row};
 use longhaul_shaping::{CaptureAction, CaptureRuleKey, PortDecisions, RuleSetId};
 

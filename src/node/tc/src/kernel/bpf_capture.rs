@@ -63,10 +63,7 @@ impl KernelTc {
             (KernelObjectKey::Service(profile, block), None) => {
                 maps.set_service(*profile, *block, None)?;
             }
-            (
-                KernelObjectKey::Program,
-                Some(KernelObjectConfig::Rule(FilterTarget::Detour(None))),
-            ) => {
+            (KernelObjectKey::Program, Some(KernelObjectConfig::Rule(FilterTarget::Detour))) => {
                 let interface = snapshot.index_of(&self.interface)?;
                 let device = snapshot.device.as_ref().ok_or_else(|| {
                     TcError::missing(operation, KernelObjectKey::Program.parents()[0])
@@ -126,7 +123,7 @@ impl KernelTc {
             snapshot.device.as_ref().map(|device| device.link.index),
         )? {
             AttachmentState::Nowhere => return Ok(()),
-            AttachmentState::Here => FilterTarget::Detour(None),
+            AttachmentState::Here => FilterTarget::Detour,
             AttachmentState::Elsewhere => FilterTarget::Elsewhere,
         };
         state.insert(KernelObjectKey::Program, KernelObjectConfig::Rule(target));

@@ -95,7 +95,7 @@ impl KernelTc {
                 (operation.key(), operation.setting()),
                 (
                     KernelObjectKey::Classify(_),
-                    Some(KernelObjectConfig::Rule(FilterTarget::Detour(_)))
+                    Some(KernelObjectConfig::Rule(FilterTarget::Detour))
                 ) | (KernelObjectKey::Line(_), Some(_))
             )
         });
@@ -160,8 +160,6 @@ impl KernelTc {
             self.names.clone()
         };
         let interface = snapshot.index_of(&self.interface)?;
-        // Done here rather than at creation, because an earlier version may have created the
-        // device.
         offloads::restrict(&names.near)?;
         let lost_before = device::lost(&mut self.connection, &names)?;
         let line = match &self.central {

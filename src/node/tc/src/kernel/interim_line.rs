@@ -29,6 +29,7 @@ use longhaul_shaping::{
 };
 
 /// Names of the veth pair: the end that packets are redirected to, and the end that the line reads.
+/// The pairs of further interfaces have the suffix `-INDEX`.
 const NAMES: [&str; 2] = ["lh2", "lh3"];
 /// Marker at the start of the device's alias, followed by the interface name and, if the temporary
 /// delay line owns that qdisc, `clsact`.
@@ -53,12 +54,20 @@ impl InterimLine {
         let has_hook = QdiscCache::list(&mut connection)?
             .under(&mut connection, outer.index, Handle::CLSACT)?
             .is_some();
-        let inherits = device::find(&mut connection, &device::DeviceNames::only(), interface)?
-            .is_some_and(|device| device.owns_hook);
+        let inherits =
+            regular_device(&mut connection, &outer)?.is_some_and(|device| device.owns_hook);
         let alias = device::alias(MARK, interface, !has_hook || inherits);
-        let [near, far] = NAMES.map(VethEnd::here);
+        let is_first = link::find(&mut connection, NAMES[0])?.is_none();
+        let suffix = if is_first {
+            String::new()
+        } else {
+            format!("-{}", outer.index)
+        };
+        let names = NAMES.map(|name| format!("{name}{suffix}"));
+        let names = names.each_ref().map(String::as_str);
+        let [near, far] = names.map(VethEnd::here);
         connection.execute_one(link::create_veth(near, far, None))?;
-        for name in NAMES {
+        for name in names {
             device::hide_from_ip(name);
             let made = device::existing(&mut connection, name)?;
             connection.execute(&[
@@ -67,11 +76,11 @@ impl InterimLine {
                 link::set_up_without_arp(&made),
             ])?;
         }
-        offloads::restrict(NAMES[0])?;
+        offloads::restrict(names[0])?;
         let paths = paths(row)?;
-        let line = start_line(NAMES[1], interface, &[])?;
+        let line = start_line(names[1], interface, &[])?;
         line.set_paths(&paths)?;
-        let device = device::existing(&mut connection, NAMES[0])?.index;
+        let device = device::existing(&mut connection, names[0])?.index;
         if !has_hook {
             let message = RouteNetlinkMessage::NewQdisc(hook_object(outer.index).to_message());
             connection.execute_one(Request::create(message, "add a clsact qdisc".to_owned()))?;
@@ -82,7 +91,7 @@ impl InterimLine {
             );
             Request::create(
                 message,
-                format!("redirect {family} packets to {}", NAMES[0]),
+                format!("redirect {family} packets to {}", names[0]),
             )
         });
         connection.execute(&filters)?;
@@ -102,15 +111,35 @@ impl InterimLine {
         self.longest
     }
 
-    /// Stops capturing, and waits until the queued packets have been sent.
-    pub fn end(self) -> Result<(), TcError> {
+    /// Stops capturing, and waits until the queued packets of all `lines` have been sent.
+    pub fn end_all(lines: Vec<Self>) -> Result<(), TcError> {
         let mut connection = Connection::open()?;
-        if let Some(outer) = link::find(&mut connection, &self.interface)? {
-            delete_filters(&mut connection, &outer)?;
+        for line in &lines {
+            if let Some(outer) = link::find(&mut connection, &line.interface)? {
+                delete_filters(&mut connection, &outer)?;
+            }
         }
-        sleep(self.longest.as_duration());
-        drop(self.line);
-        tidy(&self.interface)
+        let longest = lines.iter().map(Self::longest).max().unwrap_or_default();
+        sleep(longest.as_duration());
+        lines.into_iter().try_for_each(|interim| {
+            drop(interim.line);
+            tidy(&interim.interface)
+        })
+    }
+}
+
+/// Finds the device of the regular state, whether `outer` is the only impaired interface or not.
+fn regular_device(
+    connection: &mut Connection,
+    outer: &Link,
+) -> Result<Option<device::CaptureDevice>, TcError> {
+    let own_names = device::DeviceNames::for_interface(outer);
+    if let Some(device) = device::find(connection, &own_names, &outer.name)? {
+        return Ok(Some(device));
+    }
+    match device::find(connection, &device::DeviceNames::only(), &outer.name) {
+        Err(TcError::Busy { .. }) => Ok(None),
+        found => found,
     }
 }
 
@@ -119,22 +148,27 @@ impl InterimLine {
 pub fn tidy(interface: &str) -> Result<(), TcError> {
     let mut connection = Connection::open()?;
     let links = link::list(&mut connection)?;
-    match left(&links).filter(|(_, served)| *served == interface) {
+    match left(&links).find(|(_, served)| *served == interface) {
         Some((device, _)) => remove(&mut connection, &links, device),
         None => Ok(()),
     }
 }
 
-/// Finds the device of a temporary delay line whose process is gone, and the interface that it was
-/// created for.
-pub(super) fn left(links: &[Link]) -> Option<(&Link, &str)> {
-    let device = links
-        .iter()
-        .find(|link| link.name == NAMES[0] && link.kind.as_deref() == Some("veth"))?;
-    let far = links.iter().find(|link| link.name == NAMES[1])?;
-    let (interface, _) = device::read_alias(MARK, device.alias.as_deref()?)?;
+/// Finds the devices of temporary delay lines whose process is gone, each with the interface that it
+/// was created for.
+pub(super) fn left(links: &[Link]) -> impl Iterator<Item = (&Link, &str)> {
     let sockets = std::fs::read_to_string("/proc/thread-self/net/packet").unwrap_or_default();
-    (!listens(&sockets, far.index)).then_some((device, interface))
+    let pairs = links
+        .iter()
+        .filter(|link| link.kind.as_deref() == Some("veth"));
+    pairs.filter_map(move |device| {
+        let suffix = device.name.strip_prefix(NAMES[0])?;
+        let far = links
+            .iter()
+            .find(|link| link.name.strip_prefix(NAMES[1]) == Some(suffix))?;
+        let (interface, _) = device::read_alias(MARK, device.alias.as_deref()?)?;
+        (!listens(&sockets, far.index)).then_some((device, interface))
+    })
 }
 
 /// Deletes the filters, `clsact` qdisc and device of a temporary delay line.
@@ -164,10 +198,7 @@ fn leave_hook(connection: &mut Connection, outer: &Link) -> Result<(), TcError> 
     let is_used = filters
         .iter()
         .any(|object| family_of(object.preference()).is_some());
-    if is_used
-        && let Some(mut device) =
-            device::find(connection, &device::DeviceNames::only(), &outer.name)?
-    {
+    if is_used && let Some(mut device) = regular_device(connection, outer)? {
         return device::note_hook(connection, &mut device, &outer.name, true);
     }
     delete_hook(connection, outer.index, &outer.name)

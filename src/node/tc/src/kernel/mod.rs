@@ -46,7 +46,7 @@ use self::read::{HookQdisc, TcSnapshot};
 pub use self::sweep::sweep;
 pub use self::traffic_counters::TrafficCounters;
 use super::bpf::CaptureProgram;
-use super::codec::{Handle, TcObject, htb};
+use super::codec::{Handle, TcObject};
 use super::{TcError, TrafficControl};
 use crate::netlink::{Connection, NetlinkError, Request, link};
 use longhaul_core::log::OrLog;
@@ -264,7 +264,6 @@ impl KernelTc {
             }
             let made = device::make(&mut self.connection, *kind, &self.names, &self.interface)?;
             snapshot.device = Some(made);
-            snapshot.root = htb::ROOT;
             return Ok(());
         }
         // Drop the line first, so that it flushes its queued packets.

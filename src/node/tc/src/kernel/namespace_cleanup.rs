@@ -75,9 +75,8 @@ pub fn remove_all(only: Option<&str>, dry: bool) -> Result<RemovalReport, TcErro
             .find(|device| device.serves.as_deref() == Some(&link.name));
         sweeper.interface(link, own.or(single))?;
     }
-    if let Some((device, served)) = interim_line::left(&links)
-        && only.is_none_or(|only| only == served)
-    {
+    let interim = interim_line::left(&links);
+    for (device, served) in interim.filter(|(_, served)| only.is_none_or(|only| only == *served)) {
         let gone = if dry {
             Ok(())
         } else {

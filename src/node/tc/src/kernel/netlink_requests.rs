@@ -7,7 +7,7 @@ use netlink_packet_route::RouteNetlinkMessage;
 
 use super::read::{FilterIndex, TcSnapshot};
 use super::u32_rules::{
-    RedirectTarget, SUBTABLES, class_handle, fixed_handle, location, options, preference, protocol,
+    SUBTABLES, class_handle, fixed_handle, location, options, preference, protocol,
 };
 use crate::TcError;
 use crate::codec::u32_filter::{KIND, TOP};
@@ -89,42 +89,37 @@ pub(super) fn request(
         .device
         .as_ref()
         .map_or(0, |device| device.link.index);
-    let root = snapshot.root;
-    let redirect = RedirectTarget { device, root };
     let object = match operation.key() {
         KernelObjectKey::Root => TcObject {
-            handle: root,
+            handle: htb::ROOT,
             ..on_tree(device, Handle::ROOT, htb::KIND, Some(htb::root_options()))
         },
         KernelObjectKey::Class(class) => TcObject {
-            handle: class_handle(root, *class),
-            ..on_tree(device, root, htb::KIND, class_options(operation))
+            handle: class_handle(*class),
+            ..on_tree(device, htb::ROOT, htb::KIND, class_options(operation))
         },
         KernelObjectKey::Leaf(class) => TcObject {
             handle: leaf_handle(*class),
             ..on_tree(
                 device,
-                class_handle(root, *class),
+                class_handle(*class),
                 netem::KIND,
                 leaf_options(operation),
             )
         },
         KernelObjectKey::Classify(filter) => {
             // On netem's device, redirects lead to the accompanying delay line.
-            let redirect = RedirectTarget {
-                device: snapshot.line_device().unwrap_or(0),
-                root,
-            };
+            let line_device = snapshot.line_device().unwrap_or(0);
             TcObject {
                 interface: device,
-                parent: root,
-                ..filter_object(operation, filter, &mut snapshot.classify, redirect)?
+                parent: htb::ROOT,
+                ..filter_object(operation, filter, &mut snapshot.classify, line_device)?
             }
         }
         KernelObjectKey::Capture(filter) => TcObject {
             interface: snapshot.index_of(interface)?,
             parent: Handle::EGRESS,
-            ..filter_object(operation, filter, &mut snapshot.capture, redirect)?
+            ..filter_object(operation, filter, &mut snapshot.capture, device)?
         },
         key => {
             return Err(TcError::Conflict {
@@ -173,7 +168,7 @@ fn filter_object(
     operation: &KernelOperation,
     key: &FilterKey,
     book: &mut FilterIndex,
-    redirect: RedirectTarget,
+    device: u32,
 ) -> Result<TcObject, TcError> {
     let known = book
         .handles
@@ -194,8 +189,8 @@ fn filter_object(
         }
     };
     let made = match operation.setting() {
-        Some(KernelObjectConfig::Rule(target)) => options(key, Some(*target), redirect, &*book),
-        Some(_) => options(key, None, redirect, &*book),
+        Some(KernelObjectConfig::Rule(target)) => options(key, Some(*target), device, &*book),
+        Some(_) => options(key, None, device, &*book),
         None => None,
     };
     Ok(TcObject {

@@ -61,8 +61,6 @@ pub(super) struct TcSnapshot {
     pub(super) downlink: DownlinkObjects,
     pub(super) classify: FilterIndex,
     pub(super) tree: BTreeMap<KernelObjectKey, KernelObjectConfig>,
-    /// Handle of the root qdisc on longhaul's device, whether existing or yet to be created.
-    pub(super) root: Handle,
 }
 
 impl TcSnapshot {
@@ -97,7 +95,6 @@ impl TcSnapshot {
             downlink: DownlinkObjects::default(),
             classify: FilterIndex::default(),
             tree: BTreeMap::new(),
-            root: htb::ROOT,
             side: None,
             device,
         };
@@ -133,10 +130,9 @@ impl TcSnapshot {
         let Some(root) = qdiscs.under(connection, device, Handle::ROOT)? else {
             return Ok(());
         };
-        if root.kind != htb::KIND || ![htb::ROOT, htb::FORMER_ROOT].contains(&root.handle) {
+        if root.kind != htb::KIND || root.handle != htb::ROOT {
             return Ok(());
         }
-        self.root = root.handle;
         self.tree
             .insert(KernelObjectKey::Root, KernelObjectConfig::Present);
         let on = TcObject::at(device, Handle::default());
@@ -158,7 +154,7 @@ impl TcSnapshot {
                 );
             }
         }
-        let under_root = TcObject::at(device, self.root);
+        let under_root = TcObject::at(device, htb::ROOT);
         self.classify = filters(
             connection,
             &under_root,

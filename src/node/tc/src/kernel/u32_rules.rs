@@ -111,17 +111,10 @@ pub(super) fn location(
     }
 }
 
-/// The target of capture rules: longhaul's device and its root qdisc.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct RedirectTarget {
-    pub(super) device: u32,
-    pub(super) root: Handle,
-}
-
 pub(super) fn options(
     key: &FilterKey,
     target: Option<FilterTarget>,
-    redirect: RedirectTarget,
+    device: u32,
     handles: &impl TableHandleLookup,
 ) -> Option<U32Options> {
     let (keys, action) = match key {
@@ -132,7 +125,7 @@ pub(super) fn options(
             });
         }
         FilterKey::Rule(_, pattern, FilterAction::Take) => {
-            (keys(pattern), verdict(target?, redirect))
+            (keys(pattern), verdict(target?, device))
         }
         FilterKey::Rule(_, pattern, FilterAction::Pass) => (pass_keys(pattern), RuleAction::Pass),
         FilterKey::Exempt(exempt) => (exempt_keys(*exempt), RuleAction::Pass),
@@ -155,11 +148,11 @@ pub(super) fn options(
     }))
 }
 
-fn verdict(target: FilterTarget, RedirectTarget { device, root }: RedirectTarget) -> RuleAction {
+fn verdict(target: FilterTarget, device: u32) -> RuleAction {
     match target {
-        FilterTarget::Class(class) => RuleAction::Class(class_handle(root, class)),
-        FilterTarget::Detour(class) => RuleAction::Redirect {
-            priority: class.map(|class| class_handle(root, class)),
+        FilterTarget::Class(class) => RuleAction::Class(class_handle(class)),
+        FilterTarget::Detour => RuleAction::Redirect {
+            priority: None,
             interface: device,
         },
         FilterTarget::Elsewhere => RuleAction::Other,
@@ -174,33 +167,18 @@ fn target(action: &RuleAction, device: u32) -> FilterTarget {
         RuleAction::Redirect {
             priority: None,
             interface,
-        } if *interface == device => FilterTarget::Detour(None),
-        RuleAction::Redirect {
-            priority: Some(handle),
-            interface,
-        } if *interface == device => class_of(*handle).map_or(FilterTarget::Elsewhere, |class| {
-            FilterTarget::Detour(Some(class))
-        }),
+        } if *interface == device => FilterTarget::Detour,
         _ => FilterTarget::Elsewhere,
     }
 }
 
-/// Returns the handle of a class under `root`.
-pub(super) const fn class_handle(root: Handle, class: ClassId) -> Handle {
-    Handle::new(root.major(), class.minor())
+pub(super) const fn class_handle(class: ClassId) -> Handle {
+    Handle::new(htb::ROOT.major(), class.minor())
 }
 
-/// Returns the class that `handle` refers to, accepting the root qdisc handle of this or an earlier
-/// release.
+/// Returns the class of longhaul's root qdisc that `handle` refers to.
 pub(super) fn class_of(handle: Handle) -> Option<ClassId> {
-    let is_own = [htb::ROOT, htb::FORMER_ROOT]
-        .iter()
-        .any(|root| root.major() == handle.major());
-    if is_own {
-        ClassId::from_minor(handle.minor())
-    } else {
-        None
-    }
+    ClassId::from_minor(handle.minor()).filter(|_| handle.major() == htb::ROOT.major())
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -332,19 +310,8 @@ impl HashTableIndex {
         target: Option<FilterTarget>,
         device: u32,
     ) -> bool {
-        // Verdicts are not compared, because a class may be under either root handle.
-        match (
-            found,
-            self::options(
-                key,
-                target,
-                RedirectTarget {
-                    device,
-                    root: htb::ROOT,
-                },
-                self,
-            ),
-        ) {
+        // Verdicts are not compared, so that a rule with a wrong one is repaired or removed.
+        match (found, self::options(key, target, device, self)) {
             (U32Options::Rule(found), Some(U32Options::Rule(made))) => {
                 let same_link =
                     !matches!(made.action, RuleAction::Link { .. }) || found.action == made.action;

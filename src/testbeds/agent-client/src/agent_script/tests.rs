@@ -94,8 +94,8 @@ fn own_version_wins_over_the_newest_that_runs() {
     for (file, version, started) in [
         (
             "longhaul-agent",
-            "longhaul-agent 0.5.0",
-            "longhaul-agent --toward 192.0.2.9",
+            "longhaul-agent 0.8.0",
+            "longhaul-agent --by-route",
         ),
         (
             ".cache/longhaul/longhaul-agent-a",
@@ -172,17 +172,6 @@ fn refusal_of_sudo_is_quoted_and_stops_only_changes() {
     );
     assert_eq!(
         fake.start(NeededRights::Measure),
-        "longhaul-agent --by-route"
-    );
-}
-
-#[test]
-fn released_agent_with_capabilities_needs_no_sudo() {
-    let fake = FakeHost::new(9);
-    fake.put_agent("longhaul-agent", "longhaul-agent 0.6.0", "");
-
-    assert_eq!(
-        fake.start(NeededRights::Change),
         "longhaul-agent --by-route"
     );
 }

@@ -10,7 +10,7 @@ use super::{NodeEvents, NodeRecovery, RowSource};
 use crate::local_namespaces::LocalNamespaces;
 use crate::{HostConnection, HostTestbed, RESPONSE_TIMEOUT};
 use longhaul_agent::protocol::{ALL_INTERFACES, InterfaceInfo, Request, Response};
-use longhaul_agent::request_failure::NO_INTERFACE;
+use longhaul_agent::request_failure::FailureCode;
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::NodeIndex;
 use longhaul_testbed::apply::same_backend;
@@ -228,8 +228,7 @@ fn has_left(before: &InterfaceInfo, response: &Response) -> bool {
             let mut addresses = before.addresses.iter();
             has_joined || addresses.any(|address| !place.addresses.contains(address))
         }
-        // Released text: agents send no code for this, and `FailureCode` cannot gain a variant.
-        Response::Failed(why) => why.message.starts_with(NO_INTERFACE),
+        Response::Failed(why) => why.code == FailureCode::NoInterface,
         _ => false,
     }
 }

@@ -122,7 +122,7 @@ impl RepeatedLogin {
         self.starter.incoming = sender;
         let session = self
             .starter
-            .start(self.node, false, self.clock)
+            .start(self.node, self.clock)
             .map_err(|error| error.to_string())?;
         Ok(StandbySession { session, events })
     }
@@ -160,7 +160,7 @@ impl RepeatedLogin {
 
         let loss = first.session.remove();
         // A host that was down at the start has not received the agent.
-        if self.starter.pushed && loss.kind == LossKind::Other {
+        if self.starter.push.copies_first() && loss.kind == LossKind::Other {
             let SessionStarter {
                 inventory,
                 ssh,

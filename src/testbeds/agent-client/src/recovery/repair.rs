@@ -5,7 +5,6 @@ use std::time::{Duration, Instant, SystemTime};
 
 use super::{NodeEvents, RowSource};
 use crate::{HostConnection, HostTestbed, RESPONSE_TIMEOUT};
-use longhaul_agent::host_protocol;
 use longhaul_agent::protocol::{NodeStatus, Request, Response};
 use longhaul_core::topology::NodeIndex;
 use longhaul_network::intended::Expiry;
@@ -234,8 +233,7 @@ impl HostTestbed {
         let seconds = until.map_or(0, |until| {
             until.saturating_duration_since(Instant::now()).as_secs()
         });
-        let is_member = self.members.is_some() && self.speaks(node, host_protocol::PROTOCOL);
-        let is_needed = if is_member {
+        let is_needed = if self.members.is_some() {
             self.recovery.holder.is_none()
         } else {
             seconds > 0

@@ -32,7 +32,6 @@ impl NodeTracker for ComposeAdapter {
                 &inventory,
                 &RemoteShell::Here,
                 version,
-                false,
             )?);
         }
         self.project_nodes = now;

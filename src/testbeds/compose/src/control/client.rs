@@ -3,31 +3,26 @@
 use std::io::{self, BufRead, BufReader};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
-use std::time::Duration;
 
 use super::job_socket::MOUNT_POINT;
 use super::{
-    ChangeRequest, ControlReply, ControlRequest, ProjectDescription, TIMEOUT, addresses,
-    is_trusted, peer,
+    ChangeRequest, ControlMessage, ControlReply, ControlRequest, ProjectDescription, TIMEOUT,
+    addresses, is_trusted, peer,
 };
 use crate::ComposeSelector;
 use crate::compose_adapter::identity;
 use longhaul_agent::line_io::write_json;
-use longhaul_agent::protocol::{ReplayRequest, Request};
-use longhaul_core::message::Message;
+use longhaul_agent::peer_version::PROTOCOL;
+use longhaul_agent::protocol::Request;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_network::intended::{
     IntendedNetwork, LookupNode, NameScope, Regions, RuleChange, Rules,
 };
-use longhaul_shaping::Row;
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::port::{
-    AdapterStatus, ClaimKind, ConnectedTestbed, DelayHolder, FaultWitness, NamesInFiles,
-    NodeTracker, OperationReport, ReplayStorage, RuleEditOutcome, TestbedAdapter, TestbedFacts,
-    TestbedIdentity, UnresolvedDelays, fit_members, keep_for, mismatch, refresh_on_agents,
-    wait_for_hold,
+    AdapterStatus, ConnectedTestbed, FaultWitness, NamesInFiles, RuleEditOutcome, TestbedAdapter,
+    TestbedFacts, TestbedIdentity, UnresolvedDelays, fit_members, mismatch,
 };
-use longhaul_testbed::transaction::MatrixRefresh;
 use longhaul_testbed::{NodeResponses, NodeRole, NodeState, Reachability, Testbed, TestbedError};
 
 #[derive(Clone)]
@@ -132,7 +127,13 @@ Err(error) => Err(format!("cannot reach the job at {MOUNT_POINT}: {error}; start
         let mut stream = &*self.0;
         stream.set_read_timeout(Some(TIMEOUT))?;
         // A refusal can be read even if the holder has closed the connection already.
-        let sent = write_json(&mut stream, request);
+        let sent = write_json(
+            &mut stream,
+            &ControlMessage {
+                protocol: PROTOCOL,
+                request,
+            },
+        );
         let mut line = String::new();
         if BufReader::new(stream).read_line(&mut line)? == 0 {
             return sent.and(Err(io::ErrorKind::UnexpectedEof.into()));
@@ -211,10 +212,6 @@ impl TestbedAdapter for RelayedProjectAdapter {
         fit_members(&self.nodes, table, source)
     }
 
-    fn regions(&self) -> Regions {
-        Regions::default()
-    }
-
     fn scope(&self, nodes: &[Node]) -> NameScope {
         NameScope {
             nodes: nodes.to_vec(),
@@ -223,24 +220,11 @@ impl TestbedAdapter for RelayedProjectAdapter {
         }
     }
 
-    fn claim(
-        &mut self,
-        testbed: &mut dyn Testbed,
-        holder: &DelayHolder,
-        _kind: ClaimKind,
-    ) -> Result<(), TestbedError> {
-        wait_for_hold(testbed, holder)
-    }
-
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
         match self.client.call(&ControlRequest::Survey)? {
             ControlReply::Survey(survey) => Ok(survey),
             _ => Err(unexpected()),
         }
-    }
-
-    fn notes(&self, _rows: &[Row]) -> Vec<Message> {
-        Vec::new()
     }
 
     fn rules(&self, _testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
@@ -302,39 +286,6 @@ impl TestbedAdapter for RelayedProjectAdapter {
             ..RuleEditOutcome::default()
         };
         Ok(outcome.selecting(&paths))
-    }
-
-    fn refresh(
-        &mut self,
-        testbed: &mut dyn Testbed,
-        identity: &TestbedIdentity,
-        _delays: &UnresolvedDelays,
-        matrix: &MatrixRefresh,
-    ) -> Result<RuleEditOutcome, TestbedError> {
-        let scope = self.scope(testbed.nodes());
-        refresh_on_agents(testbed, identity, scope, matrix)
-    }
-
-    fn detach(
-        &mut self,
-        testbed: &mut dyn Testbed,
-        identity: &TestbedIdentity,
-        _delays: Option<&UnresolvedDelays>,
-        stay: Duration,
-    ) -> Result<OperationReport, TestbedError> {
-        keep_for(testbed, identity, stay)
-    }
-
-    fn replay_storage(
-        &self,
-        _nodes: &[Node],
-        _timelines: &dyn Fn() -> Vec<ReplayRequest>,
-    ) -> Result<ReplayStorage, TestbedError> {
-        Ok(ReplayStorage::Agents)
-    }
-
-    fn tracker(&mut self) -> Option<&mut dyn NodeTracker> {
-        None
     }
 
     fn fault_witness(&mut self) -> Option<&mut dyn FaultWitness> {

@@ -3,7 +3,7 @@
 //!
 //! The holder keeps the rules while no container runs, and acts for a user who may not enter the
 //! containers. The socket is abstract, so nothing remains of it, and both ends check the other's
-//! user. Messages are JSON lines between processes of one version.
+//! user. Messages are JSON lines between processes of one protocol.
 
 mod client;
 mod job_socket;
@@ -29,11 +29,18 @@ use longhaul_network::intended::{EncodedTable, LookupNode, RuleChange, Rules};
 use longhaul_shaping::Row;
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::port::AdapterStatus;
-use longhaul_testbed::runtime_folder::roots;
+use longhaul_testbed::runtime_folder::root;
 use longhaul_testbed::{NodeResponses, Reachability};
 
 /// Timeout for the holder's reply. It may first have to wait for the engine or a measurement.
 const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// A line from a command. A holder refuses all but its own protocol.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct ControlMessage<R> {
+    protocol: u32,
+    request: R,
+}
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum ControlRequest {
@@ -46,7 +53,6 @@ pub(super) enum ControlRequest {
     Apply {
         table: Box<EncodedTable>,
         place: String,
-        #[serde(default)]
         keeps_rules: bool,
     },
     /// Passes requests that only read or probe to the nodes of the last description.
@@ -78,7 +84,6 @@ pub(super) enum ControlReply {
         backend_note: Option<String>,
         pending: Vec<[NodeName; 2]>,
         notes: Vec<String>,
-        #[serde(default)]
         leaks: Vec<String>,
     },
     /// The answers of the nodes, and the nodes that have stopped since their description.
@@ -99,17 +104,12 @@ pub(super) struct ProjectDescription {
     pub(super) ways: Vec<Vec<[Reachability; 2]>>,
 }
 
-/// Returns the addresses of a project's holder: one for those who have its `token`, and some for
+/// Returns the addresses of a project's holder: one for those who have its `token`, and one for
 /// the commands of the same user.
 fn addresses(project: &str, token: Option<&str>) -> io::Result<Vec<SocketAddr>> {
     let mut keys = Vec::from_iter(token.map(str::to_owned));
-    for root in roots() {
-        keys.push(format!(
-            "{} {}",
-            Uid::effective(),
-            std::path::absolute(root)?.display()
-        ));
-    }
+    let root = std::path::absolute(root())?;
+    keys.push(format!("{} {}", Uid::effective(), root.display()));
 
     keys.iter()
         .map(|key| {

@@ -9,9 +9,11 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use nix::unistd::Uid;
 
 use super::{
-    ControlReply, ControlRequest, JobSocket, ProjectDescription, addresses, is_trusted, peer,
+    ControlMessage, ControlReply, ControlRequest, JobSocket, ProjectDescription, addresses,
+    is_trusted, peer,
 };
 use longhaul_agent::line_io::{InputLine, MAX_LINE, read_line, write_json};
+use longhaul_agent::peer_version::PROTOCOL;
 use longhaul_agent::protocol::Request;
 use longhaul_agent_client::{HostTestbed, RemoteShell};
 use longhaul_core::log::OrLog;
@@ -129,13 +131,18 @@ impl Session {
     }
 
     fn answer(&mut self, line: &[u8]) -> Result<ControlReply, TestbedError> {
-        let call = longhaul_core::json::from_slice(line).map_err(|error| {
-            format!(
-                "the project's delays are maintained by longhaul {}, which cannot parse this \
-                 request; use the same version: {error}",
+        let Ok(ControlMessage {
+            protocol: PROTOCOL,
+            request: call,
+        }) = longhaul_core::json::from_slice(line)
+        else {
+            return Err(format!(
+                "the project's delays are maintained by longhaul {}, which speaks another \
+                 protocol; use that version, or `longhaul panic --compose …`",
                 version()
             )
-        })?;
+            .into());
+        };
         match call {
             ControlRequest::Ask(requests) => self.ask(requests),
             ControlRequest::Apply { .. } if !self.may_apply => {
@@ -183,7 +190,6 @@ impl Session {
                 inventory,
                 &RemoteShell::Here,
                 version(),
-                false,
             )?),
         };
         let answers = hosts.ask(requests)?;
@@ -199,7 +205,7 @@ fn is_harmless(request: &Request, nodes: &[Node]) -> bool {
         Request::Status
         | Request::Ready
         | Request::Survey(_)
-        | Request::Handshake { .. }
+        | Request::Hello
         | Request::FinishProbe { .. } => true,
         Request::Probe(order) => order.addresses.iter().all(|address| {
             let mut prefixes = nodes.iter().flat_map(Node::prefixes);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use super::{Lab, UPGRADE_ADVICE, lost, unexpected, wait_until_gone};
+use super::{Lab, lost, unexpected, wait_until_gone};
 use crate::control_protocol::{LabRequest, LabResponse};
 use crate::registry;
 use longhaul_agent::protocol::{Request, Response};
@@ -22,15 +22,11 @@ impl Testbed for Lab {
         let mut answers: Vec<Option<Result<Response, String>>> =
             requests.iter().map(|_| None).collect();
         for (index, (node, request)) in requests.iter().enumerate() {
-            if let Some(why) = self.info.program.refusal(request, UPGRADE_ADVICE) {
-                answers[index] = Some(Err(why));
-                continue;
-            }
             tracing::trace!(node = %self.info.nodes[*node].name, request = %excerpt(&serde_json::to_string(request).unwrap_or_default()), "ask");
             pending.insert(
                 self.send(LabRequest::Relay {
                     node: *node,
-                    request: self.info.program.encode(request)?,
+                    request,
                 })?,
                 index,
             );
@@ -44,7 +40,9 @@ impl Testbed for Lab {
                 log::show(node.name.as_str(), &line.log);
             }
             answers[index] = Some(match line.tell {
-                LabResponse::Relayed { response } => self.read(&requests[index].1, response),
+                LabResponse::Relayed { response } => {
+                    longhaul_core::json::from_value(response).map_err(|error| error.to_string())
+                }
                 LabResponse::Failed { message } => Err(message),
                 other => return Err(unexpected(other)),
             });

@@ -40,20 +40,12 @@ pub enum LauncherMessage {
     Found(BTreeMap<String, Executable>),
     /// The program with this ID accepts connections on its port.
     Ready(u64),
+    /// A report on the program with this ID.
+    Report(u64, StateReport),
     /// All processes of the program have exited.
     Ended(ProgramExit),
     /// A request has failed.
     Failed(String),
-}
-
-/// A message from the node that releases up to 0.3.0 neither send nor read.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum LauncherNotice {
-    /// The node forwards the reports of its holders. Precedes [`LauncherMessage::Here`].
-    Reports(bool),
-    /// A report on the program with this ID.
-    Report(u64, StateReport),
 }
 
 /// The location of a trial's files on a node.

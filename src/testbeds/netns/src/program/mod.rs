@@ -37,7 +37,6 @@ use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 
 pub use folders::{INPUTS, LOGS, ProgramFolders, RESULTS};
-pub use launcher_protocol::LauncherNotice;
 pub use launcher_protocol::{LauncherMessage, LauncherRequest, ProgramExit, TrialPaths};
 pub use mount_point::MountPoint;
 pub use remote_launcher::serve;

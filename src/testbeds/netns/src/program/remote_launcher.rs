@@ -22,9 +22,7 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::unistd::Pid;
 
 use super::folders::ProgramFolders;
-use super::launcher_protocol::{
-    LauncherMessage, LauncherNotice, LauncherRequest, ProgramExit, TrialPaths,
-};
+use super::launcher_protocol::{LauncherMessage, LauncherRequest, ProgramExit, TrialPaths};
 use super::pod_restore::PodRestoreGuard;
 use super::tools::tools;
 use super::{
@@ -135,7 +133,6 @@ impl RemoteLauncher {
     }
 
     fn run(&mut self) -> Result<(), TestbedError> {
-        send(&LauncherNotice::Reports(true)).map_err(system("cannot reply to `longhaul run`"))?;
         send(&LauncherMessage::Here(self.paths.clone()))
             .map_err(system("cannot reply to `longhaul run`"))?;
         let mut last_input = Instant::now();
@@ -286,7 +283,7 @@ impl RemoteLauncher {
         for report in StateReport::take_from(&mut held.partial) {
             match report {
                 StateReport::Ready => send(&LauncherMessage::Ready(id))?,
-                report => send(&LauncherNotice::Report(id, report))?,
+                report => send(&LauncherMessage::Report(id, report))?,
             }
         }
         Ok(())

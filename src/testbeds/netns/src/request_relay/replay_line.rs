@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use longhaul_agent::peer_version::PROTOCOL;
 use longhaul_core::log::Verbosity;
 use longhaul_core::topology::NodeIndex;
 use serde::Deserialize;
@@ -26,10 +27,17 @@ pub(super) struct ReplayLine {
 }
 
 impl ReplayLine {
-    /// Returns `None` for other requests, and for a layout that longhaul does not write.
+    /// Returns `None` for other requests and protocols, and for a layout that longhaul does not write.
     pub(super) fn parse(line: &[u8]) -> Option<Self> {
-        let ClientMessage { id, ask, log, .. } =
-            longhaul_core::json::from_slice::<ClientMessage<SkippedReplay>>(line).ok()?;
+        let ClientMessage {
+            id,
+            ask,
+            log,
+            protocol: PROTOCOL,
+        } = longhaul_core::json::from_slice::<ClientMessage<SkippedReplay>>(line).ok()?
+        else {
+            return None;
+        };
         let LabRequest::Relay { node, .. } = ask else {
             return None;
         };
@@ -68,7 +76,7 @@ mod tests {
             id: 7,
             ask,
             log,
-            protocol: 12,
+            protocol: PROTOCOL,
         };
         serde_json::to_vec(&message).unwrap()
     }

@@ -18,7 +18,6 @@ use serde::{Deserialize, Serialize};
 pub use self::lab_paths::PathMeter;
 use self::ledger::FaultLedger;
 pub use self::packet_counter::PacketCounter;
-pub use self::record::WireRecord;
 pub use self::record::{EffectUnit, FaultRecord};
 use longhaul_agent::protocol::RejectionTally;
 use longhaul_core::topology::{Node, NodeIndex};
@@ -28,10 +27,6 @@ use longhaul_network::intended::{ActiveFault, PacketClass};
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct TrafficEvidence {
     /// All faults, in the order of their start.
-    #[serde(
-        serialize_with = "WireRecord::write_all",
-        deserialize_with = "WireRecord::read_all"
-    )]
     pub faults: Vec<FaultRecord>,
     /// The packets between all nodes, if they were counted all the time.
     pub packets: Option<u64>,

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use longhaul_core::sanitize::OneLine;
 use longhaul_network::intended::FaultCommand;
@@ -22,11 +22,9 @@ pub struct FaultRecord {
     pub command: FaultCommand,
     /// The fault in words, such as `partition between a and b`.
     pub fault: String,
-    #[serde(default)]
     pub affected: u64,
-    #[serde(default)]
     pub unit: EffectUnit,
-    /// Equals `affected` in any unit, as released plugins judge a fault by this field.
+    /// Equals `affected` in any unit, as the manual documents both fields.
     pub packets: u64,
     #[serde(rename = "active")]
     pub is_active: bool,
@@ -94,42 +92,5 @@ impl fmt::Display for FaultRecord {
             (count, None) => write!(f, "affected {count} {noun}s"),
             (count, Some(_)) => write!(f, "affected {count} or more {noun}s"),
         }
-    }
-}
-
-/// A record as processes exchange it. Version 0.5.0 refuses a `command` other than `partition` and
-/// `set`, so the true one travels in `kind`.
-#[derive(Serialize, Deserialize)]
-pub struct WireRecord {
-    #[serde(flatten)]
-    record: FaultRecord,
-    kind: Option<FaultCommand>,
-}
-
-impl WireRecord {
-    pub fn write_all<S: Serializer>(
-        records: &[FaultRecord],
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(records.iter().cloned().map(|mut record| {
-            let kind = Some(record.command);
-            if record.command != FaultCommand::Partition {
-                record.command = FaultCommand::Set;
-            }
-            Self { record, kind }
-        }))
-    }
-
-    pub fn read_all<'de, D: Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<Vec<FaultRecord>, D::Error> {
-        Ok(Vec::<Self>::deserialize(deserializer)?
-            .into_iter()
-            .map(|Self { record, kind }| FaultRecord {
-                command: kind.unwrap_or(record.command),
-                affected: record.packets,
-                ..record
-            })
-            .collect())
     }
 }

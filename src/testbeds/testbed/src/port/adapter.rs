@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use super::{
     AdapterStatus, DelayHolder, MonitorEvent, OperationReport, ReplayStorage, RuleEditOutcome,
-    TestbedIdentity, UnresolvedDelays,
+    TestbedIdentity, UnresolvedDelays, agent_rules, change_on_agents, keep_for, refresh_on_agents,
+    wait_for_hold,
 };
 use crate::effective_tcp::EffectiveTcpSettings;
 use crate::evidence::TrafficEvidence;
@@ -19,37 +20,50 @@ use longhaul_shaping::Row;
 
 /// The operations on a connected testbed that differ between kinds of testbeds.
 ///
-/// No method has a default. [`FixedNodesAdapter`](super::FixedNodesAdapter) has the simplest
-/// implementation of each.
+/// The defaults suit a fixed set of nodes whose agents keep the delays and rules.
 pub trait TestbedAdapter: Send {
     fn facts(&self) -> TestbedFacts;
 
     /// Converts a delay table between regions or services into a table between the nodes.
-    fn fit(&self, table: IntendedNetwork, source: &str) -> Result<IntendedNetwork, TestbedError>;
+    fn fit(&self, table: IntendedNetwork, _source: &str) -> Result<IntendedNetwork, TestbedError> {
+        Ok(table)
+    }
 
     /// Returns the regions that `longhaul set` accepts in place of node names.
-    fn regions(&self) -> Regions;
+    fn regions(&self) -> Regions {
+        Regions::default()
+    }
 
     /// Returns the `nodes` with the names by which rules select them.
-    fn scope(&self, nodes: &[Node]) -> NameScope;
+    fn scope(&self, nodes: &[Node]) -> NameScope {
+        NameScope::new(nodes, &Regions::default())
+    }
 
     /// Claims the nodes for exclusive use by this command.
     fn claim(
         &mut self,
         testbed: &mut dyn Testbed,
         holder: &DelayHolder,
-        kind: ClaimKind,
-    ) -> Result<(), TestbedError>;
+        _kind: ClaimKind,
+    ) -> Result<(), TestbedError> {
+        wait_for_hold(testbed, holder)
+    }
 
     /// Looks up the testbed state that the connected agents cannot report, such as stopped nodes.
-    fn survey(&self) -> Result<AdapterStatus, TestbedError>;
+    fn survey(&self) -> Result<AdapterStatus, TestbedError> {
+        Ok(AdapterStatus::default())
+    }
 
     /// Returns notes for the user about traffic that the per-node impairments in `rows` do not
     /// affect.
-    fn notes(&self, rows: &[Row]) -> Vec<Message>;
+    fn notes(&self, _rows: &[Row]) -> Vec<Message> {
+        Vec::new()
+    }
 
     /// Returns the rules in force.
-    fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError>;
+    fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
+        agent_rules(testbed)
+    }
 
     /// Records a change in the rules, and applies it.
     fn change(
@@ -58,7 +72,10 @@ pub trait TestbedAdapter: Send {
         identity: &TestbedIdentity,
         change: &RuleChange,
         regions: &Regions,
-    ) -> Result<RuleEditOutcome, TestbedError>;
+    ) -> Result<RuleEditOutcome, TestbedError> {
+        let scope = self.scope(testbed.nodes());
+        change_on_agents(testbed, identity, scope, change, regions)
+    }
 
     /// Replaces the matrix beneath the rules, and leaves it in place for its time. `matrix` is the
     /// result of matching `delays` to the nodes.
@@ -66,9 +83,12 @@ pub trait TestbedAdapter: Send {
         &mut self,
         testbed: &mut dyn Testbed,
         identity: &TestbedIdentity,
-        delays: &UnresolvedDelays,
+        _delays: &UnresolvedDelays,
         matrix: &MatrixRefresh,
-    ) -> Result<RuleEditOutcome, TestbedError>;
+    ) -> Result<RuleEditOutcome, TestbedError> {
+        let scope = self.scope(testbed.nodes());
+        refresh_on_agents(testbed, identity, scope, matrix)
+    }
 
     /// Keeps the current delays for `stay` after this command exits. `delays` is `None` for a
     /// replay.
@@ -76,23 +96,31 @@ pub trait TestbedAdapter: Send {
         &mut self,
         testbed: &mut dyn Testbed,
         identity: &TestbedIdentity,
-        delays: Option<&UnresolvedDelays>,
+        _delays: Option<&UnresolvedDelays>,
         stay: Duration,
-    ) -> Result<OperationReport, TestbedError>;
+    ) -> Result<OperationReport, TestbedError> {
+        keep_for(testbed, identity, stay)
+    }
 
     /// Returns the place in which a detached replay on `nodes` is kept. `timelines` builds the
     /// timeline of each.
     fn replay_storage(
         &self,
-        nodes: &[Node],
-        timelines: &dyn Fn() -> Vec<ReplayRequest>,
-    ) -> Result<ReplayStorage, TestbedError>;
+        _nodes: &[Node],
+        _timelines: &dyn Fn() -> Vec<ReplayRequest>,
+    ) -> Result<ReplayStorage, TestbedError> {
+        Ok(ReplayStorage::Agents)
+    }
 
     /// Returns `None` if the set of nodes is fixed.
-    fn tracker(&mut self) -> Option<&mut dyn NodeTracker>;
+    fn tracker(&mut self) -> Option<&mut dyn NodeTracker> {
+        None
+    }
 
     /// Returns `None` if the testbed cannot belong to a test.
-    fn fault_witness(&mut self) -> Option<&mut dyn FaultWitness>;
+    fn fault_witness(&mut self) -> Option<&mut dyn FaultWitness> {
+        None
+    }
 }
 
 /// The properties of a testbed that do not change while a command is connected to it.

@@ -39,14 +39,9 @@ pub fn in_order(
 ) -> Result<IntendedNetwork, TestbedError> {
     let entries = intended.matrix().names();
     if entries.len() != names.len() {
-        let alternative = if owner.starts_with("lab ") {
-            ", or start a lab for this file"
-        } else {
-            ""
-        };
         return Err(mismatch(format!(
             "{source} has {} nodes, but {owner} has {}; use a file with the nodes that \
-             `longhaul status` lists{alternative}",
+             `longhaul status` lists",
             entries.len(),
             names.len()
         )));

@@ -18,6 +18,9 @@ pub trait TestbedSelection {
     /// Looks up the nodes that match now, and connects to them.
     fn connect(&self, purpose: ConnectPurpose) -> Result<ConnectedTestbed, TestbedError>;
 
+    /// Keeps later connections from upgrading agents.
+    fn prepare_dry_run(&mut self) {}
+
     /// Removes all longhaul state without the help of running agents; `None` if there are no nodes
     /// to visit.
     fn sweep(&self, dry_run: bool) -> Result<Option<CleanupReport>, TestbedError>;

@@ -14,6 +14,7 @@ pub use self::held_delays::{HeldDelays, Repair};
 use crate::membership::{
     MemberRole, Membership, has_network, is_replaying, left_behind, network_members,
 };
+use longhaul_agent::difference::Difference;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_network::intended::{Expiry, NameScope, RuleError, Rules};
@@ -41,6 +42,15 @@ pub enum Drift {
     OldAddress(NodeName, Option<IpAddr>),
     #[error("no delays on {0}, which now leads to a peer")]
     NewRoute(String),
+}
+
+impl From<Drift> for Difference {
+    fn from(drift: Drift) -> Self {
+        Self::Drift {
+            description: drift.to_string(),
+            has_remedy: !matches!(drift, Drift::NewRoute(_)),
+        }
+    }
 }
 
 /// The nodes of a testbed that have answered.

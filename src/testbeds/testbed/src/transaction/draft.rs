@@ -4,10 +4,7 @@ use std::collections::BTreeSet;
 
 use super::host_rules::{self, RecordedChange};
 use super::store::{Absence, NetworkUpdate, RuleLayout, StoredNetwork, WriteReport, failures};
-use super::{
-    BaseChange, MatrixRefresh, RuleEdit, RuleEditOutcome, missed_nodes, preconditions,
-    rows_without_rules,
-};
+use super::{BaseChange, MatrixRefresh, RuleEdit, RuleEditOutcome, missed_nodes, preconditions};
 use crate::apply::{backend_note, restorable, same_backend};
 use crate::membership::{has_delays, has_network};
 use crate::port::mismatch;
@@ -73,17 +70,8 @@ impl<'a> Draft<'a> {
         let mut draft = Self::unchanged(stored, edit)?;
         let base = draft.base();
 
-        let without_rules = edit.change.filter(|_| {
-            matches!(edit.base, BaseChange::Keep) && rows_without_rules::are_in_use(&draft.before)
-        });
-        if let Some(change) = without_rules {
-            let (rows, paths) = rows_without_rules::edit(change, &edit.scope, &draft.before)?;
-            draft.rows = rows;
-            draft.recorded.paths.extend(paths);
-        } else {
-            draft.record(&base)?;
-            draft.evaluate(&base);
-        }
+        draft.record(&base)?;
+        draft.evaluate(&base);
         preconditions::check_addition(&draft.stored, edit, &draft.recorded.paths)?;
 
         draft.finalize(&base);
@@ -358,8 +346,6 @@ impl<'a> Draft<'a> {
         let mut notes = Vec::new();
         if edit.refresh().is_none() {
             notes = missed_nodes::absence_notes(edit, absent);
-        } else if rows_without_rules::are_in_use(&self.before) {
-            notes.push("the changes that a longhaul before 0.4.0 made with `set` are gone".into());
         }
         if let RuleCopies::PerHost(copies) = &self.rules {
             notes.extend(missed_nodes::unnamed_note(edit, &statuses));

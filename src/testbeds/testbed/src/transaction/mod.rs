@@ -17,7 +17,6 @@ mod host_rules;
 mod missed_nodes;
 mod outcome;
 mod preconditions;
-mod rows_without_rules;
 mod store;
 
 pub use self::agent_store::AgentStore;

@@ -62,7 +62,7 @@ pub fn caveat_messages(measurement: &MeasurementData, faults: EmulationFaults) -
     let reports = &measurement.reports;
     let refusal = reports
         .iter()
-        .find_map(|report| report.first_refusal.as_deref());
+        .find_map(|report| Some(report.first_refusal.as_ref()?.message.as_str()));
     [
         (
             Role::Note,

@@ -19,12 +19,12 @@ use crate::testbeds::{
 use longhaul_agent::protocol::ReplayRequest;
 use longhaul_core::message::{Message, results};
 use longhaul_core::topology::Node;
-use longhaul_network::intended::{IntendedNetwork, NameScope, Regions, RuleChange, Rules};
+use longhaul_network::intended::{NameScope, Regions, RuleChange};
 use longhaul_shaping::{PacketSelector, ProtocolPorts, Row};
 use longhaul_testbed::port::{
-    AdapterStatus, ClaimKind, DelayFollower, DelayHolder, FaultWitness, MonitorEvent, NamesInFiles,
-    NodeTracker, OperationReport, ReplayStorage, RuleEditOutcome, TestbedAdapter, TestbedFacts,
-    TestbedIdentity, UnresolvedDelays, agent_rules, mismatch, wait_for_hold,
+    AdapterStatus, ClaimKind, DelayFollower, DelayHolder, MonitorEvent, NamesInFiles, NodeTracker,
+    OperationReport, ReplayStorage, RuleEditOutcome, TestbedAdapter, TestbedFacts, TestbedIdentity,
+    UnresolvedDelays, mismatch, wait_for_hold,
 };
 use longhaul_testbed::transaction::{AgentStore, BaseChange, MatrixRefresh, RuleEdit, commit};
 use longhaul_testbed::{Testbed, TestbedError};
@@ -202,14 +202,6 @@ impl TestbedAdapter for NodeTestbedAdapter {
         }
     }
 
-    fn fit(&self, table: IntendedNetwork, _source: &str) -> Result<IntendedNetwork, TestbedError> {
-        Ok(table)
-    }
-
-    fn regions(&self) -> Regions {
-        Regions::default()
-    }
-
     fn scope(&self, nodes: &[Node]) -> NameScope {
         NameScope {
             protected: self.protected(),
@@ -249,10 +241,6 @@ impl TestbedAdapter for NodeTestbedAdapter {
             self.exceptions(rows.iter().flat_map(|row| &row.exclusions))
                 .map(Message::result),
         )
-    }
-
-    fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
-        agent_rules(testbed)
     }
 
     fn change(
@@ -351,10 +339,6 @@ impl TestbedAdapter for NodeTestbedAdapter {
 
     fn tracker(&mut self) -> Option<&mut dyn NodeTracker> {
         Some(self)
-    }
-
-    fn fault_witness(&mut self) -> Option<&mut dyn FaultWitness> {
-        None
     }
 }
 

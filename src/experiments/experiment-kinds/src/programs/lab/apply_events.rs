@@ -21,7 +21,7 @@ impl<'a> TrialProcesses<'a> {
                     affected.push((node, self.begin(lab, action, node)?));
                 }
                 for (node, mut service) in affected {
-                    self.confirm(lab, &mut service, action.kind)?;
+                    service.confirm(lab, action.kind)?;
                     if action.kind != ActionKind::Kill {
                         self.services.insert((action.program, node), service);
                     }
@@ -39,7 +39,7 @@ impl<'a> TrialProcesses<'a> {
                     )?);
                 }
                 for mut running in started {
-                    self.confirm(lab, &mut running, ActionKind::Start)?;
+                    running.confirm(lab, ActionKind::Start)?;
                     self.commands.push((running, command.may_fail));
                 }
             }
@@ -86,18 +86,5 @@ impl<'a> TrialProcesses<'a> {
             _ => service.terminate(),
         }
         Ok(service)
-    }
-
-    fn confirm(
-        &mut self,
-        lab: &LabTrial,
-        program: &mut RunningProgram,
-        kind: ActionKind,
-    ) -> anyhow::Result<()> {
-        if kind == ActionKind::Kill || program.reports_state() {
-            return program.confirm(lab, kind);
-        }
-        self.has_unconfirmed_events = true;
-        Ok(())
     }
 }

@@ -136,7 +136,6 @@ struct TrialProcesses<'a> {
     /// True if the programs of `start` have the wall clock of their node.
     has_clocks: bool,
     pending: Vec<fault_injector::PendingFault<'a>>,
-    has_unconfirmed_events: bool,
     /// Pause after the first failure of a readiness command. Later pauses are longer.
     first_retry: Duration,
     /// The seed of the workload's operations.
@@ -168,7 +167,6 @@ impl<'a> TrialProcesses<'a> {
             crash: None,
             has_clocks: false,
             pending: Vec::new(),
-            has_unconfirmed_events: false,
             first_retry: startup::RETRY_INTERVAL,
             seed: 0,
         }

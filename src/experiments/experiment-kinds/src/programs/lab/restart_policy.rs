@@ -76,9 +76,7 @@ impl TrialProcesses<'_> {
             self.services.remove(&(program, node));
             let mut running = self.start_service(lab, program, node)?;
             // An event's signal would kill a supervisor that does not handle signals yet.
-            if running.reports_state() {
-                running.confirm(lab, ActionKind::Start)?;
-            }
+            running.confirm(lab, ActionKind::Start)?;
             self.services.insert((program, node), running);
         }
         Ok(has_counted)

@@ -171,14 +171,6 @@ impl<'a> RunningProgram<'a> {
         }
     }
 
-    /// Returns `false` if the program's node has an earlier longhaul, which reports only exits.
-    pub(super) fn reports_state(&self) -> bool {
-        match &self.supervisor {
-            ProgramSupervisor::Local(_) => true,
-            ProgramSupervisor::Remote(programs, id) => programs.borrow().reports_state(*id),
-        }
-    }
-
     fn state(&mut self) -> anyhow::Result<Option<StateReport>> {
         match &mut self.supervisor {
             ProgramSupervisor::Local(program) => Ok(self.reports.update(program)?.state.clone()),

@@ -86,7 +86,6 @@ impl<'a> TrialProcesses<'a> {
     pub(super) fn confirm_started(&mut self, lab: &LabTrial) -> anyhow::Result<()> {
         self.services
             .values_mut()
-            .filter(|program| program.reports_state())
             .try_for_each(|program| program.confirm(lab, ActionKind::Start))
     }
 

@@ -29,9 +29,6 @@ const ENDED: &str =
 /// Caveat for a trial in which an event's command did not end, or failed although it may.
 const EVENT_FAILED: &str =
     "A command in the timeline failed or did not finish; its log is in the trial's folder.";
-/// Caveat for a trial with events on a node that cannot confirm them.
-const UNCONFIRMED: &str = "A node runs an older version of longhaul, which does not confirm that \
-    programs start, stop and continue; upgrade it.";
 
 const NOT_READ: &str = "A fault lasted to the end, so its nodes were left out of the last reads.";
 
@@ -171,7 +168,6 @@ impl<'a> TrialRun<'a> {
         processes.note_ends(lab)?;
         let caveats = [
             (!have_succeeded, EVENT_FAILED),
-            (processes.has_unconfirmed_events, UNCONFIRMED),
             (!processes.ends.is_empty(), ENDED),
         ];
         let caveats = caveats

@@ -24,7 +24,7 @@ impl LabApplication<'_> {
         let earliest = Instant::now() + start_time.as_duration();
 
         let instance = self.instances[number];
-        if self.can_host[instance.node] {
+        if !self.lab.files.are_local() {
             let args = self.service_args(number);
             self.lab.files.host(instance.node, number, &args)?;
             self.hosted.insert(number);
@@ -139,19 +139,5 @@ impl LabApplication<'_> {
             }
         }
         Ok(None)
-    }
-
-    /// Returns a caveat if a move had to log in to its node.
-    pub(super) fn login_caveat(&self) -> Option<String> {
-        let services = self.plan.application.services.len();
-        let initial: usize = (0..services)
-            .map(|service| self.plan.layout.replica_count(service))
-            .sum();
-        let mut new = self.instances[initial..].iter();
-        let has_logins = !self.lab.files.are_local() && new.any(|new| !self.can_host[new.node]);
-        has_logins.then(|| {
-            "Moves include a login, as a node has an older longhaul; on hosts, use --push."
-                .to_owned()
-        })
     }
 }

@@ -57,9 +57,6 @@ impl RealProcessScenario for ReschedulingScenario {
         let nodes = lab.nodes().len();
         let mut lab = LabApplication {
             plan: self,
-            can_host: (0..nodes)
-                .map(|node| lab.files.hosted(node).is_ok())
-                .collect(),
             hosted: BTreeSet::new(),
             lab,
             programs: TrialPrograms::default(),
@@ -79,14 +76,12 @@ impl RealProcessScenario for ReschedulingScenario {
             .wait_for_loads(&lab.lab, self.timeout, |_| {})?;
         let calls = lab.count()?;
         let requests = requests(self, lab.programs.records(&lab.lab)?)?;
-        let logins = lab.login_caveat();
         let conduct = lab.lab.conduct()?;
         let mut outcome = outcome(self, trial, &requests, &history, &calls);
         outcome
             .evidence
             .push(placement_table::after_moves(self, trial, &history)?);
         outcome.caveats.extend(overload_caveat(self, trial)?);
-        outcome.caveats.extend(logins);
         // A request that the load test's limit rejects is no sign of an overloaded machine.
         let departures: Vec<_> = requests
             .iter()
@@ -136,9 +131,8 @@ struct LabApplication<'a> {
     programs: TrialPrograms,
     /// All instances, including those that have ended.
     instances: Vec<ServiceInstance>,
-    /// For each node, true if it is remote and can start instances without another login.
-    can_host: Vec<bool>,
-    /// The running instances that were started in that way. The others are in `programs`.
+    /// The running instances that the file server of a remote node has started, which needs no
+    /// login. The others are in `programs`.
     hosted: BTreeSet<ServiceInstanceId>,
     starting: BTreeMap<ServiceInstanceId, StartingInstance>,
     /// Services whose next new instance is made to fail.

@@ -11,14 +11,14 @@ use longhaul_shaping::{PacketSelector, Row};
 const CRIPPLING_LOSS: f64 = 0.25;
 
 #[derive(Debug, Default)]
-pub(in crate::kernel_node) struct Exemptions {
+pub(crate) struct Exemptions {
     /// Destinations that another interface impairs.
     elsewhere: BTreeSet<IpNet>,
     control: BTreeSet<PacketSelector>,
 }
 
 impl Exemptions {
-    pub(in crate::kernel_node) fn new(interface: &str, settings: &HostSettings) -> Self {
+    pub(crate) fn new(interface: &str, settings: &HostSettings) -> Self {
         let elsewhere = settings
             .stacked
             .iter()
@@ -31,7 +31,7 @@ impl Exemptions {
         }
     }
 
-    pub(super) fn apply(&self, mut row: Row) -> Row {
+    pub(crate) fn apply(&self, mut row: Row) -> Row {
         if !self.elsewhere.is_empty() {
             row.paths.retain_mut(|path| {
                 path.selectors

@@ -25,7 +25,7 @@ fn temporary_delay_line_keeps_packets_delayed() {
         "the interim goes and is no reason for another capture"
     );
     impair(&mut later, &some_row(), Backend::Userspace, &abilities).unwrap();
-    interim.end().unwrap();
+    InterimLine::end_all(vec![interim]).unwrap();
     assert!(fastest_ping("10.77.0.2") >= 20.0);
     let again = impair(&mut later, &some_row(), Backend::Userspace, &abilities).unwrap();
     assert_eq!(again.operations, 0, "what is there is what should be");

@@ -91,10 +91,9 @@ fn qdiscs_missing_from_dump_are_queried_directly() {
     });
 }
 
-/// A qdisc tree from an earlier release, with the old root handle and rules that store the class in
-/// the packet priority, is updated in place.
+/// The tree has another root handle, and its rules store the class in the packet priority.
 #[test]
-fn qdiscs_of_earlier_release_are_updated_in_place() {
+fn qdiscs_of_the_first_release_are_removed() {
     let Some(_lab) = lab(FILTERS) else { return };
     let before = everything();
     run("ip link add lh0 type ifb");
@@ -103,8 +102,7 @@ fn qdiscs_of_earlier_release_are_updated_in_place() {
     run(
         "tc class add dev lh0 parent 10: classid 10:10 htb rate 100gbit ceil 100gbit burst 1250000b cburst 1250000b quantum 60000",
     );
-    let mut tc = Leafless::open();
-    if tc.leaves.is_none() {
+    if Leafless::open().leaves.is_none() {
         run("tc qdisc add dev lh0 parent 10:10 handle 1001: netem delay 20ms limit 100000");
     }
     run("tc qdisc add dev eth0 clsact");
@@ -123,18 +121,8 @@ fn qdiscs_of_earlier_release_are_updated_in_place() {
     run(&format!(
         "{list} handle 800::10 u32 ht 800:: match u32 0 0 at 0 link 120: hashkey mask 0x000000ff at 16"
     ));
-    let device = run("ip -brief link show lh0");
-    let wanted = row(&[("10.77.0.2/32", 20), ("10.77.0.3/32", 30)]);
-    apply(&mut tc, &wanted, Backend::Netem);
-    assert_eq!(run("ip -brief link show lh0"), device, "the same device");
-    let filters = run("tc filter show dev eth0 egress");
-    assert!(
-        filters.contains("mirred") && !filters.contains("skbedit"),
-        "{filters}"
-    );
-    let classified = run("tc filter show dev lh0");
-    assert_eq!(classified.matches("flowid 10:").count(), 2);
-    clear(&mut tc).unwrap();
+    let removal = remove_all(None, false).unwrap();
+    assert_eq!((removal.left, removal.stuck), (vec![], vec![]));
     assert_eq!(everything(), before);
 }
 

@@ -126,15 +126,7 @@ fn lists(state: &KernelState, select: Select) -> (FilterIndex, [List; 2]) {
         } else {
             None
         };
-        if let Some(options) = options(
-            filter,
-            target,
-            RedirectTarget {
-                device: 7,
-                root: htb::ROOT,
-            },
-            &book,
-        ) {
+        if let Some(options) = options(filter, target, 7, &book) {
             let in_top = matches!(location(filter, &book), Some((TOP, _)));
             let handle = if in_top { KERNELS_TOP | handle } else { handle };
             let list = &mut lists[filter.family() as usize].0;

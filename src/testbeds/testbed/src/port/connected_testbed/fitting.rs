@@ -55,9 +55,14 @@ impl ConnectedTestbed {
         source: &str,
     ) -> Result<IntendedNetwork, TestbedError> {
         let names = self.aliases(spread.matrix().names());
+        let needs_other_lab =
+            self.identity.kind == "lab" && names.len() != spread.matrix().names().len();
         let ordered = in_order(&names, &self.to_string(), spread, source).map_err(|error| {
             match self.facts.advice_on_mismatch {
                 Some(advice) => mismatch(format!("{advice}: {error}")),
+                None if needs_other_lab => {
+                    mismatch(format!("{error}, or start a lab for this file"))
+                }
                 None => error,
             }
         })?;

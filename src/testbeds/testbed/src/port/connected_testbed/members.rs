@@ -8,6 +8,7 @@ use crate::TestbedError;
 use crate::membership::{list, unnamed_holders};
 use crate::port::AdapterStatus;
 use crate::reconcile::Observation;
+use longhaul_agent::difference::Difference;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::message::Message;
 use longhaul_core::topology::{NodeIndex, NodeName};
@@ -17,11 +18,9 @@ use longhaul_network::intended::Expiry;
 const SAME_END: Duration = Duration::from_secs(2);
 
 impl ConnectedTestbed {
-    /// Returns `true` if all agents keep the members and baselines, and outlast leases for rules.
+    /// Returns `true` if the agents keep the members and baselines, and outlast leases for rules.
     pub(crate) fn has_members(&self) -> bool {
-        self.testbed
-            .layout()
-            .is_some_and(|layout| layout.outdated.is_empty())
+        self.testbed.layout().is_some()
     }
 
     /// Describes the addresses and interfaces of hosts or containers that were given only by name.
@@ -71,7 +70,7 @@ impl ConnectedTestbed {
         &self,
         adapter_status: &AdapterStatus,
         statuses: impl IntoIterator<Item = Option<&'a NodeStatus>>,
-    ) -> BTreeMap<NodeIndex, String> {
+    ) -> BTreeMap<NodeIndex, Difference> {
         let mut scope = self.scope();
         for (node, current) in self
             .testbed
@@ -95,11 +94,19 @@ impl ConnectedTestbed {
             Ok(observation) => observation
                 .differences(adapter_status.expects_delays)
                 .into_iter()
-                .map(|(node, drift)| (node, drift.to_string()))
+                .map(|(node, drift)| (node, drift.into()))
                 .collect(),
             Err(error) => agents
                 .iter()
-                .map(|(node, _)| (*node, error.to_string()))
+                .map(|(node, _)| {
+                    (
+                        *node,
+                        Difference::Drift {
+                            description: error.to_string(),
+                            has_remedy: false,
+                        },
+                    )
+                })
                 .collect(),
         }
     }

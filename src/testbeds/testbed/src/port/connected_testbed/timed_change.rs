@@ -3,13 +3,10 @@
 use std::time::{Duration, SystemTime};
 
 use super::ConnectedTestbed;
+use crate::TestbedError;
 use crate::membership::{has_delays, has_network};
-use crate::node_operations::failure_of;
 use crate::port::{RuleEditOutcome, this_command};
 use crate::real_delays::RealDelays;
-use crate::{ErrorKind, TestbedError};
-use longhaul_agent::host_protocol::SurveyRequest;
-use longhaul_agent::protocol::{Request, Response};
 use longhaul_network::intended::{Expiry, Regions, RuleChange, Rules};
 
 /// How long hosts keep a change that has neither a network beneath it nor an end.
@@ -59,9 +56,6 @@ impl ConnectedTestbed {
             stay,
             standalone_command,
         } = request;
-        if stay.is_some() {
-            self.require_timers()?;
-        }
         let command = standalone_command.filter(|_| !self.testbed.keeps_delays());
         let is_standalone = command.is_some() && self.lacks_network()?;
         // The members of a testbed of hosts keep temporary rules without a lease.
@@ -80,7 +74,6 @@ impl ConnectedTestbed {
             None if is_standalone => (ChangeEnd::Default(time), Some(time)),
             None => (ChangeEnd::WithNetwork, None),
         };
-        // The holders of earlier versions know only single changes.
         let change = if changes.len() == 1 && until.is_none() && !is_standalone {
             changes.remove(0)
         } else {
@@ -103,29 +96,6 @@ impl ConnectedTestbed {
             }
         }
         Ok((outcome, end))
-    }
-
-    /// Fails if an agent is too old to end rules. With `--push`, the request replaces such agents.
-    fn require_timers(&mut self) -> Result<(), TestbedError> {
-        let answers = self
-            .testbed
-            .ask_everyone(&Request::Survey(SurveyRequest::default()))?;
-        let statuses = self.testbed.statuses()?;
-        for (node, (answer, status)) in answers.into_iter().zip(statuses).enumerate() {
-            // The change itself reports the nodes that do not answer at all.
-            if status.is_ok()
-                && self.testbed.has_agent(node)
-                && !matches!(answer, Ok(Response::Surveyed(_)))
-            {
-                let message = format!(
-                    "`{}` cannot end a change at its time: {}",
-                    self.nodes()[node].name,
-                    failure_of(answer)
-                );
-                return Err(TestbedError::new(ErrorKind::Unsupported, message));
-            }
-        }
-        Ok(())
     }
 
     /// Returns `true` if the nodes have at most rules, and nothing expects them to have more.

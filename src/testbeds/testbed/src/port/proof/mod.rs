@@ -18,7 +18,6 @@ use crate::node_operations::failure_of;
 use crate::phrases::first_items;
 use crate::reachability::is_this_machine;
 use crate::{ErrorKind, Testbed, TestbedError};
-use longhaul_agent::peer_version::ProtocolRange;
 use longhaul_agent::protocol::{NodeStatus, Request, Response};
 use longhaul_agent::replay::now_ns;
 use longhaul_core::topology::{Node, NodeIndex};
@@ -222,10 +221,7 @@ fn probe(
     let nodes = ends(paths.iter().map(|(path, _)| *path));
     let asked = Instant::now();
     // Unlike `Ready`, this request does not wait for another command's measurement.
-    let hello = Request::Handshake {
-        protocols: ProtocolRange::OWN,
-    };
-    let answers = testbed.ask(nodes.iter().map(|node| (*node, hello.clone())).collect())?;
+    let answers = testbed.ask(nodes.iter().map(|node| (*node, Request::Hello)).collect())?;
     let mut participants = BTreeMap::new();
     let mut absent = BTreeMap::new();
     for (node, answer) in nodes.into_iter().zip(answers) {

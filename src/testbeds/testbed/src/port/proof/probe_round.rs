@@ -10,9 +10,6 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Span, nanos};
 use longhaul_measure::{ProbePattern, ProbeRequest};
 
-/// The end of the message for `ENETUNREACH`.
-const NO_ROUTE: &str = "(os error 101)";
-
 /// Bounds on the number of probes per path, and the number that all paths should share.
 const MIN_PROBES: u64 = 3;
 const MAX_PROBES: u64 = 40;
@@ -132,13 +129,13 @@ impl ProbeRound {
         }
         if let Some(refusal) = &sender.first_refusal {
             // A report explains only its first refusal; the next round judges the other paths.
-            // Released text: a refusal is the address, followed by the operating system's error.
-            let is_own = refusal.starts_with(&format!("{}: ", self.paths[&path].0))
-                || sender.refused as usize == sender.sent.len();
-            if is_own && refusal.ends_with(NO_ROUTE) {
+            let is_unroutable = refusal.unroutable.is_some_and(|address| {
+                address == self.paths[&path].0 || sender.refused as usize == sender.sent.len()
+            });
+            if is_unroutable {
                 return Ok(CutState::not_probed("the sender has no route"));
             }
-            return Err(format!("cannot send probes to {refusal}"));
+            return Err(format!("cannot send probes to {}", refusal.message));
         }
         let Some(receiver) = receiver else {
             return Ok(CutState::not_probed(
@@ -150,7 +147,7 @@ impl ProbeRound {
         }
         let listened = receiver
             .heard_until_ns
-            .ok_or("the receiver's agent is too old")?
+            .ok_or("the receiver did not report how long it listened")?
             .saturating_sub(self.starts[to].1);
         let transit = self.paths[&path].1 + 2 * self.skew_ns + self.margin_ns / 2;
         sent.map(|probe| probe.tx_ns.saturating_sub(self.starts[from].1))

@@ -44,7 +44,11 @@ fn only_probes_that_could_have_been_heard_prove_a_cut() {
     for sent in [&[][..], &[1], &[20]] {
         assert!(judge(sent, |_, _| ()).is_err(), "{sent:?}");
     }
-    assert!(judge(&[3], |sender, _| sender.first_refusal = Some("down".into())).is_err());
+    assert!(
+        judge(&[3], |sender, _| sender.first_refusal =
+            Some("down".to_owned().into()))
+        .is_err()
+    );
     assert!(judge(&[3], |_, receiver| receiver.unread = 1).is_err());
 }
 

@@ -1,5 +1,4 @@
-//! Tests of compatibility with clients from the first release, and of replacing a running keeper
-//! (the agent's daemon).
+//! Tests of replacing a running keeper (the agent's daemon).
 
 use std::time::Duration;
 
@@ -7,26 +6,7 @@ use longhaul_harness::skip_without_namespaces;
 use serde_json::json;
 
 use super::node::Node;
-use super::recorded::{missing, name, sessions};
 use super::session::{Session, lease, paths};
-
-#[test]
-fn first_release_sessions_still_work() {
-    skip_without_namespaces!();
-    let node = Node::new(true);
-    for recorded in sessions(include_str!("../../../../tests/compat/recorded/host.txt")) {
-        let mut session = Session::start(&node, lease(10000));
-        for (request, answer) in recorded {
-            let found = session.ask(&request["request"]);
-            let known = &answer["response"];
-            assert_eq!(missing(known, &found), None, "{request}\n{found}");
-            assert_eq!(name(known), name(&found));
-            // Commands of the first release reject an agent that reports a different version.
-            assert_eq!(known["hello"]["version"], found["hello"]["version"]);
-        }
-        assert_eq!(session.end().0, Some(0));
-    }
-}
 
 #[test]
 fn replacing_keeper_preserves_delays() {
@@ -50,5 +30,35 @@ fn replacing_keeper_preserves_delays() {
     let mut last = Session::start(&node, Duration::from_secs(10));
     last.ask(&json!("clear"));
     assert_eq!(last.end().0, Some(0));
+    node.assert_clear();
+}
+
+#[test]
+fn replacing_keeper_preserves_members_and_their_end() {
+    skip_without_namespaces!();
+    let node = Node::new(false);
+    let mut first = Session::start(&node, lease(10000));
+    let settings = json!({ "interfaces": ["eth0"], "membership": "members" });
+    first.ask(&json!({ "configure": settings }));
+    first.apply(30, 2);
+    first.ask(&json!({ "detach": { "seconds": 3600 } }));
+    let before = first.status();
+    assert_eq!(first.end().0, Some(0));
+
+    let mut second = Session::with_options(&node, &["--lease", "10s", "--renew"]);
+    let after = second.status();
+
+    for field in ["/row", "/is_backend_automatic", "/member/settings"] {
+        assert_eq!(
+            after.pointer(field).unwrap(),
+            before.pointer(field).unwrap()
+        );
+    }
+    let [before, after] =
+        [before, after].map(|status| status["member"]["end_ms"].as_u64().unwrap());
+    // The end is passed on in whole seconds.
+    assert!(after.abs_diff(before) < 5_000, "{before}, {after}");
+    second.ask(&json!("clear"));
+    assert_eq!(second.end().0, Some(0));
     node.assert_clear();
 }
