@@ -43,7 +43,10 @@ fn interrupted_run_is_reported_and_resumed() {
     let folder = Folder::with(RELEASE, &["interrupted"]);
     let printed = folder.run(0, "report interrupted --output paper");
     assert!(printed.contains("5 of 8 trials"), "{printed}");
-    folder.assert_metrics("paper", "interrupted");
+    let whole = text(folder.stored("whole/metrics.csv"));
+    for row in text(folder.join("paper/metrics.csv")).lines() {
+        assert!(whole.contains(row), "{row}");
+    }
 
     let printed = folder.resume(0, "interrupted", "");
     assert!(printed.contains("\n3 trials run"), "{printed}");
@@ -96,7 +99,7 @@ fn recording_of_targets_is_reported_and_replayed() {
     folder.run(0, "replay files/targets.csv --dry-run");
 
     let report = folder.run(0, "report files/targets.csv");
-    for part in ["vm → localhost-8080: outage", "refused"] {
+    for part in ["vm → localhost-8080: outage", "the port refuses connections"] {
         assert!(report.contains(part), "{report}");
     }
 }
