@@ -15,6 +15,8 @@ from pathlib import Path
 def pod(index: int, state: str) -> dict:
     running: dict = {"running": {}}
     end = {"exitCode": 137, "reason": "OOMKilled"} if "killed" in state else {"exitCode": 0}
+    if "refused" in state:
+        end = {"exitCode": 2, "reason": "Error"}
     containers = [{"name": "proxy", "state": running}] if "sidecar" in state else []
     is_running = state in ("running", "large")
     phase = "Running" if containers or is_running else "Succeeded"
@@ -33,6 +35,8 @@ def read_pod(verb: str, name: str) -> None:
     state = states[int(name.removeprefix("pod")) - 1]
     if "--container=shard" not in sys.argv or "killed" in state:
         print("starting")
+    elif "refused" in state:
+        print("the plan needs python3")
     elif state == "unreadable":
         sys.exit("Error from server: the kubelet does not answer")
     elif state == "pruned":

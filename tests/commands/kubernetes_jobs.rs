@@ -95,6 +95,17 @@ fn job_ends_although_sidecars_run() {
 }
 
 #[test]
+fn exit_code_of_a_shard_decides_whether_the_job_has_an_error() {
+    let cluster = Cluster::new("sidecar sidecar,refused");
+    let printed = cluster.run(JOB, 2);
+    assert!(
+        printed.contains("shard-2-pod2.log ends with:\n  the plan needs python3"),
+        "{printed}"
+    );
+    assert_eq!(cluster.trials(), 2);
+}
+
+#[test]
 fn job_of_version_0_3_ends_although_sidecars_run() {
     let cluster = Cluster::new("sidecar sidecar");
     cluster.run(&format!("{JOB} --detach"), 0);

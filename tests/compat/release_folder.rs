@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
@@ -82,6 +83,7 @@ impl Folder {
 
     /// Asserts that `run` cannot be resumed or extended because of `error`, and stays untouched.
     pub(crate) fn assert_not_resumed(&self, run: &str, error: &str) {
+        symlink("/bin/true", self.join("sbatch")).unwrap();
         let before = contents(&self.join(run));
         for options in ["", "--repetitions 9", "--shard 1/2", "--engine slurm"] {
             let printed = self.resume(2, run, options);

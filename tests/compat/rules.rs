@@ -21,7 +21,7 @@ fn edit_description(folder: &Folder, run: &str, field: &str, value: impl Into<Va
 fn only_affected_runs_get_a_warning() {
     for (release, run, error) in [
         ("0.1.0", "run", None),
-        ("0.1.0+e2ccf95", "mesh-crossing", None),
+        ("0.1.0+e2ccf95", "mesh-crossing", Some("`within`")),
         ("0.1.0+e2ccf95", "trade-adaptive", Some("never recovered")),
         ("0.2.0", "chains", None),
         ("0.3.0", "merged", None),

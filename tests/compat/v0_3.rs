@@ -65,7 +65,7 @@ fn interrupted_extension_is_reported_and_finished() {
     let folder = Folder::with(RELEASE, &["extending", "files"]);
     let before = contents(&folder.join("extending"));
     let printed = folder.run(0, "report extending --output paper");
-    assert!(printed.contains("(16 of 20 trials)"), "{printed}");
+    assert!(printed.contains("(12 of 16 trials)"), "{printed}");
     assert!(contents(&folder.join("extending")) == before);
 
     let printed = folder.run(
@@ -73,6 +73,10 @@ fn interrupted_extension_is_reported_and_finished() {
         "run files/extended-plan.yaml --output extending --resume",
     );
     assert!(printed.contains("\n4 trials run"), "{printed}");
+    let whole = text(folder.join("extending/metrics.csv"));
+    for row in text(folder.join("paper/metrics.csv")).lines() {
+        assert!(whole.contains(row), "{row}");
+    }
 }
 
 #[test]

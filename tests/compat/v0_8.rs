@@ -99,7 +99,10 @@ fn recording_of_targets_is_reported_and_replayed() {
     folder.run(0, "replay files/targets.csv --dry-run");
 
     let report = folder.run(0, "report files/targets.csv");
-    for part in ["vm → localhost-8080: outage", "the port refuses connections"] {
+    for part in [
+        "vm → localhost-8080: outage",
+        "the port refuses connections",
+    ] {
         assert!(report.contains(part), "{report}");
     }
 }

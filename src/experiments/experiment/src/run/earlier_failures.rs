@@ -75,3 +75,30 @@ impl RunDirectory {
         self.path().join(TRIALS).join(id.to_string()).join(name)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::program_failure::ProgramFailure;
+
+    #[test]
+    fn stored_kind_decides_whatever_the_message_says() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let run = RunDirectory::at(folder.path(), "", folder.path());
+        let id = TrialId {
+            point: 0,
+            topology: 0,
+            repetition: 0,
+            strategy: 0,
+        };
+        for (kind, message) in [
+            (FailureKind::Setup, "load-1 on a has ended with exit code 1"),
+            (FailureKind::Violation, "reworded"),
+        ] {
+            let failure = Failure::new(kind, "reason", message);
+            run.keep_failure(id, &ProgramFailure::new(failure.clone()))
+                .expect("written");
+            assert_eq!(run.violation(id), failure.is_violation().then_some(failure));
+        }
+    }
+}
