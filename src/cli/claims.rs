@@ -11,6 +11,7 @@ use anyhow::{Context, ensure};
 use clap::Args;
 
 use longhaul_console::output;
+use longhaul_core::limited_reader;
 use longhaul_core::message::Message;
 use longhaul_core::remedy;
 use longhaul_core::sanitize::shown_path;
@@ -112,7 +113,7 @@ fn judge_runs(paths: &[PathBuf], folder: &Path) -> anyhow::Result<(Vec<JudgedRun
     for path in newest(paths)? {
         let (directory, description) = RunDirectory::for_reading(&path)?;
         let judged = report::judged(&directory, &description)?;
-        let text = directory.text("plan.yaml")?;
+        let text = directory.plan_text()?;
         let is_complete = description.settings.is_empty()
             && directory.records()?.len() as u64 == description.planned();
         let plan = plans
@@ -148,7 +149,7 @@ fn newest(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
             .and_then(|text| longhaul_core::json::from_str(&text).ok())
             .unwrap_or_default();
         let started = record["started"].as_str().unwrap_or_default().to_owned();
-        let plan = directory.text("plan.yaml")?;
+        let plan = directory.plan_text()?;
         let known = last.get(&plan);
         if known.is_none_or(|(other, _)| *other < started) {
             last.insert(plan, (started, path.clone()));
@@ -178,7 +179,7 @@ fn plans(folder: &Path) -> Vec<(String, String)> {
                 .is_some_and(|extension| extension == "yaml")
         })
         .filter_map(|file| {
-            let text = fs::read_to_string(&file).ok()?;
+            let text = limited_reader::read(&file).ok()?;
             let name = file.strip_prefix(folder).unwrap_or(&file);
             Some((name.display().to_string(), text))
         })

@@ -184,3 +184,19 @@ fn run_of_inputs_in_windows_1252_opens() {
     expect_exit(path, "claims run", 0);
     expect_exit(path, "run run/plan.yaml --output again", 0);
 }
+
+#[test]
+fn marks_in_the_copies_of_a_run_are_no_change() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path();
+    let write =
+        |file: &str, text: &str| fs::write(path.join(file), format!("\u{feff}{text}")).unwrap();
+    let matrix = ",a,b\na,0,3\nb,3,0\n";
+    write("plan.yaml", PLAN);
+    write("net.csv", matrix);
+    expect_exit(path, "run plan.yaml --output run", 0);
+
+    write("run/plan.yaml", PLAN);
+    write("run/inputs/net.csv", matrix);
+    expect_exit(path, "run plan.yaml --output run --resume", 0);
+}

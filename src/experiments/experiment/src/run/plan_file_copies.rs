@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -16,7 +17,9 @@ use super::program_inputs::{INPUTS, InputDigests};
 use crate::plan::PlanOverride;
 use crate::trials::Plan;
 use longhaul_core::formats::{self, WithFormat};
+use longhaul_core::limited_reader::LimitedReader;
 use longhaul_core::remedy;
+use longhaul_core::text_decoding::TextReader;
 use longhaul_formats::read_bytes;
 
 /// Name of the file that lists the copies.
@@ -126,7 +129,7 @@ impl PlanFileCopies {
         };
         let changed = plan.files.iter().find(|(name, bytes)| {
             kept.files.get(*name).is_some_and(|copy| {
-                !fs::read(run.join(INPUTS).join(copy)).is_ok_and(|old| old == **bytes)
+                !read_bytes(&run.join(INPUTS).join(copy)).is_ok_and(|old| old == **bytes)
             })
         });
         Ok(changed.map(|(name, _)| name.as_path()))
@@ -185,6 +188,16 @@ impl PlanFileCopies {
     /// when the plan is loaded from the run directory.
     pub fn folder(run: &Path) -> PathBuf {
         run.join(INPUTS)
+    }
+}
+
+impl RunDirectory {
+    /// Reads the copy of the plan, which is decoded as its original is.
+    pub fn plan_text(&self) -> Result<String, DirectoryError> {
+        let file = self.path().join("plan.yaml");
+        LimitedReader::open(&file)
+            .and_then(|file| io::read_to_string(TextReader::new(file)))
+            .map_err(file_error("read", &file))
     }
 }
 

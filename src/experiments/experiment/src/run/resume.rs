@@ -32,7 +32,7 @@ impl RunDirectory {
         self.check_rules()?;
         self.finish_extension()?;
         let kept = migrate::comparable(self.description()?, plan);
-        let same_text = self.text("plan.yaml").unwrap_or_default() == plan.text;
+        let same_text = self.plan_text().unwrap_or_default() == plan.text;
         let scripts = InputDigests::read(self)?.unwrap_or_default().files;
         let mut metadata = CampaignMetadata::new(plan, &scripts);
         let stored_outline = migrate::resumed_outline(self, plan, &kept, &scripts);

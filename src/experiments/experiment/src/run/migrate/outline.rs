@@ -47,7 +47,7 @@ pub(in crate::run) fn resumed_outline(
         return run.metadata().clone();
     }
     let mut stored = plan.clone();
-    stored.text = run.text("plan.yaml").unwrap_or_default();
+    stored.text = run.plan_text().unwrap_or_default();
     stored.settings.clone_from(&description.settings);
     if stored.text != plan.text || stored.settings != plan.settings {
         // These runs had neither margins nor figures.
@@ -67,7 +67,7 @@ pub(crate) fn comparable_outlines(
     }
     let [(first, own), (second, other)] = runs;
     // Runs of the same plan may differ in their files, since these runs also copied unrelated ones.
-    let is_same = first.text("plan.yaml").ok()? == second.text("plan.yaml").ok()?
+    let is_same = first.plan_text().ok()? == second.plan_text().ok()?
         && own.settings == other.settings
         && own.goes_on(other, true);
     if !is_same && !copies_agree(first.path(), second.path()).ok()? {
@@ -94,7 +94,7 @@ fn copies_agree(first: &Path, second: &Path) -> Result<bool, DirectoryError> {
 /// Derives digests from the plan's text and the delays, which every run has.
 fn derived_outline(run: &RunDirectory, description: &RunDescription) -> Option<CampaignMetadata> {
     let plan = Plan {
-        text: run.text("plan.yaml").ok()?,
+        text: run.plan_text().ok()?,
         settings: description.settings.clone(),
         ..Plan::default()
     };
