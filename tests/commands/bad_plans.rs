@@ -229,7 +229,7 @@ fn rejects_bad_balancing() {
         ("10/s", "0/s", "plan.yaml:12:28: `0/s` … not a request rate … 10/s"),
         ("arrivals: fixed", "arrivals: bursty",
          "plan.yaml:12:44: there is no arrival process `bursty`; expected poisson or fixed"),
-        ("  qos: {within: 80ms, atLeast: 90%, window: 10s}\n", "", "plan.yaml:12:3: missing field `qos`"),
+        ("  qos: {within: 80ms, atLeast: 90%, window: 10s}\n", "", "plan.yaml:9:3: missing field `qos`"),
         ("90%", "190%", "plan.yaml:13:32: `190%` is too large for a probability"),
         ("window: 10s", "window: 10ms", "plan.yaml:13:45: window is 10ms … from 1s to 3600s"),
     ]);

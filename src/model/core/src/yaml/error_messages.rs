@@ -79,6 +79,22 @@ fn describe(error: &Error) -> String {
             "string scalar" => "expected a string",
             _ => return format!("expected {expected}"),
         },
+        Error::SerdeUnknownField {
+            field, expected, ..
+        } if !expected.is_empty() => {
+            return format!(
+                "unknown field `{field}`, expected one of {}",
+                expected.join(", ")
+            );
+        }
+        Error::SerdeUnknownVariant {
+            variant, expected, ..
+        } => {
+            return format!(
+                "unknown variant `{variant}`, expected one of {}",
+                expected.join(", ")
+            );
+        }
         Error::Eof { .. } => "unexpected end of file",
         Error::ExpectedMappingEndAfterEnumVariantValue { .. } => "only one variant is allowed here",
         Error::UnexpectedValueForUnitEnumVariant { .. } => {

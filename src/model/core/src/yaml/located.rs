@@ -15,7 +15,7 @@ use serde::de::{
 use serde::{Deserialize, Deserializer};
 use serde_saphyr::Spanned;
 
-use super::path_tracking::Position;
+use super::path_tracking::{ParsePass, Position};
 use super::{Located, YamlLocation};
 use crate::decode::{
     DecodeError, Outcome, Part, Parts, Reader, Seed, Sink, Source, Token, with_source,
@@ -68,9 +68,12 @@ impl Parts for LocatedParts<'_> {
             return with_source(numbers, seed);
         }
         let seed = RefCell::new(seed);
+        let own = self.position;
+        // The parser wraps the value in a map, whose entries are no part of the document.
+        let untracked = ParsePass::without(&[]);
         let position = Position {
-            pending: Some(&|source| seed.borrow_mut()(source)),
-            ..self.position
+            pending: Some(&|source| seed.borrow_mut()(&mut own.track(source))),
+            ..Position::root(&untracked)
         };
         let spanned =
             Spanned::<Placeholder>::deserialize(Reader(&mut position.track(self.source)))?;

@@ -86,11 +86,7 @@ impl Source for TrackedValue<'_> {
         match (hint, position.pending) {
             (Hint::Newtype(located::REQUEST), _) => located::read(self.inner, position, sink),
             (Hint::Newtype(located::PLACEHOLDER), Some(pending)) => {
-                let position = Position {
-                    pending: None,
-                    ..position
-                };
-                pending(&mut position.track(self.inner))?;
+                pending(self.inner)?;
                 located::fill_placeholder(sink)
             }
             _ => self.inner.read(hint, &mut TrackedSink { sink, position }),

@@ -243,10 +243,15 @@ fn unusual_line(
 /// Returns the text of a line in UTF-8. Each line is decoded alone, as any may be damaged, or start
 /// one of several concatenated files.
 fn content(line: &[u8]) -> Option<&str> {
-    match decode(line) {
-        Ok(Cow::Borrowed(text)) => Some(text.trim_end_matches(['\r', '\n'])),
-        Ok(Cow::Owned(_)) | Err(_) => None,
-    }
+    // A row starts with its time, so it has no mark. This is the path of nearly every line.
+    let text = if line.first().is_some_and(u8::is_ascii_digit) {
+        str::from_utf8(line).ok()?
+    } else if let Ok(Cow::Borrowed(text)) = decode(line) {
+        text
+    } else {
+        return None;
+    };
+    Some(text.trim_end_matches(['\r', '\n']))
 }
 
 /// Returns `true` for the header of a recording, even if a spreadsheet has changed its separator.
