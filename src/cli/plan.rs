@@ -279,7 +279,7 @@ pub(super) fn overview(plan: &Plan, trials: &[Trial]) -> Vec<Message> {
     for (path, value) in &plan.settings {
         line("override", &format!("{path}={value}"));
     }
-    for (name, value) in point.scenario.words() {
+    for (name, value) in point.scenario.describe() {
         line(&name, &value);
     }
     for varied in plan.points.iter().skip(1) {

@@ -22,7 +22,7 @@ use longhaul_core::program::time;
 use longhaul_core::units::Span;
 use longhaul_jobs::supervision::SignalQueue;
 use longhaul_measure::Verdict;
-use longhaul_report::measurement_rounds::{MeasurementRound, round_json_with, round_lines_with};
+use longhaul_report::measurement_rounds::{MeasurementRound, round_json, round_lines};
 use longhaul_watch::{MeasurementEvent, MeasurementHandle, RoundSchedule};
 
 /// Measure continuously and show a live heat map.
@@ -129,8 +129,8 @@ pub(super) fn run(args: &WatchArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
                 let printed = print_round(
                     &args.json,
                     out,
-                    || round_json_with((kind, &name), &names, &round, Some(&traffic)),
-                    &round_lines_with(&names, &shown, &traffic),
+                    || round_json((kind, &name), &names, &round, &traffic),
+                    &round_lines(&names, &shown, &traffic),
                     round.comparison.verdict == Verdict::Pass,
                 );
                 match printed {

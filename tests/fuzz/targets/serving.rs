@@ -151,7 +151,7 @@ pub(crate) fn plan(bytes: &[u8]) {
                 .sum();
             assert!(count as u64 * u64::from(plan.repetitions) <= MAX_TRIALS);
             for point in &plan.points {
-                assert_ne!(point.scenario.words(), []);
+                assert_ne!(point.scenario.describe(), []);
                 assert!(
                     point
                         .topologies

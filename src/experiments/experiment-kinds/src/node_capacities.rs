@@ -192,7 +192,7 @@ impl NodeCapacities {
     }
 
     /// Describes the capacities, grouping nodes with equal ones.
-    pub(crate) fn in_words(&self) -> Vec<(String, String)> {
+    pub(crate) fn description(&self) -> Vec<(String, String)> {
         let mut rows = Vec::new();
         if let Some(each) = self.each {
             let subject = if self.own.is_empty() {

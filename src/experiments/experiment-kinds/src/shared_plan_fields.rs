@@ -92,7 +92,7 @@ pub(crate) fn service_time(
 }
 
 /// Describes a service time in a phrase.
-pub(crate) fn time_in_words(time: ServiceTime) -> String {
+pub(crate) fn describe_time(time: ServiceTime) -> String {
     match time {
         ServiceTime::Fixed(time) => format!("{time}, constant"),
         ServiceTime::LogNormal { mean, cv } => {
@@ -152,7 +152,7 @@ pub(crate) fn profile(
 }
 
 /// Describes a load profile in a phrase such as `10/s, Poisson, to 100/s within 60s`.
-pub(crate) fn profile_in_words(profile: &RateProfile) -> String {
+pub(crate) fn describe_profile(profile: &RateProfile) -> String {
     let arrivals = match profile.arrivals {
         ArrivalProcess::Fixed => "evenly",
         ArrivalProcess::Poisson => "Poisson",
@@ -326,7 +326,7 @@ impl ReplacementMatrix {
         }
     }
 
-    pub(crate) fn words(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         format!("the delays of {}", self.file)
     }
 }

@@ -2,7 +2,7 @@
 
 use longhaul_experiment::kind_traits::{FigureInput, TrialTables};
 use longhaul_experiment::report::{fits_one_chart, mean_point};
-use longhaul_report::plot::{Line, mixed_category};
+use longhaul_report::plot::Line;
 use longhaul_report::statistics::TrialValues;
 
 /// One value per trial, keyed by topology and repetition and grouped by strategy.
@@ -92,9 +92,8 @@ impl<'a, T> StrategyCurves<'a, T> {
                 let flaw = self.input.flaw(strategy, metric, topology);
                 let note = flaw.map_or_else(String::new, |flaw| format!(" ({flaw})"));
                 lines.push(Line {
-                    name: format!("{name}{on}{note}"),
-                    category: topology.map_or(strategy, |index| mixed_category(strategy, index)),
-                    points: points.collect(),
+                    pattern: topology,
+                    ..Line::new(format!("{name}{on}{note}"), strategy, points.collect())
                 });
             }
         }

@@ -320,7 +320,7 @@ mod tests {
                     says: (*says).to_owned(),
                     deviation: None,
                     expected: String::new(),
-                    seen: "3 ms | 4 ms".to_owned(),
+                    seen: "3 ms | 4 ms".into(),
                     verdict: *verdict,
                     ..JudgedClaim::default()
                 })

@@ -28,7 +28,9 @@ impl<'de> Deserialize<'de> for ReportParameters {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         for (name, written) in Map::<String, Value>::deserialize(deserializer)? {
             if let Some(kind) = kinds().find(|kind| kind.name() == name) {
-                return kind.facts(written).map_err(D::Error::custom);
+                return kind
+                    .read_report_parameters(written)
+                    .map_err(D::Error::custom);
             }
         }
         Err(D::Error::custom(

@@ -69,5 +69,5 @@ pub trait ExperimentKind: Sync {
     fn scenario(&self, input: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError>;
 
     /// Deserializes the scenario parameters that a run directory stores for its report.
-    fn facts(&self, written: Value) -> serde_json::Result<ReportParameters>;
+    fn read_report_parameters(&self, stored: Value) -> serde_json::Result<ReportParameters>;
 }

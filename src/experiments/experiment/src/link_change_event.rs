@@ -119,7 +119,7 @@ impl LinkChangeEvent {
     }
 
     /// Describes the event in a phrase such as `links between a and b: loss 100%`.
-    pub fn words(&self) -> String {
+    pub fn describe(&self) -> String {
         let links = match self.drawn.as_slice() {
             [] => self.rule.to_string(),
             drawn => drawn.join(", or "),

@@ -26,6 +26,18 @@ pub struct TrialOutcome {
     pub simulated: Option<Box<TrialOutcome>>,
     /// Caveats about the reliability of the results.
     pub caveats: Vec<String>,
+    /// The subjects of some caveats, each with the index of its caveat.
+    pub caveat_subjects: Vec<(usize, CaveatSubject)>,
+}
+
+/// The subject of a caveat that reports do more with than list it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum CaveatSubject {
+    /// Packets left the delay line late. Brief reports omit this unless it limits a verdict.
+    LatePackets,
+    /// Verdicts on the metric repeat the finding, such as `is 0 because no row matches`.
+    Metric { name: String, finding: String },
 }
 
 impl TrialOutcome {
@@ -38,6 +50,18 @@ impl TrialOutcome {
         }
     }
 
+    pub(crate) fn add_caveat(&mut self, subject: CaveatSubject, text: String) {
+        self.caveat_subjects.push((self.caveats.len(), subject));
+        self.caveats.push(text);
+    }
+
+    /// Adds a caveat about one metric. `finding` continues a sentence about it.
+    pub fn add_metric_caveat(&mut self, metric: &MetricSpec, finding: String) {
+        let name = metric.name.to_string();
+        let text = format!("The metric “{}” (`{name}`) {finding}.", metric.what);
+        self.add_caveat(CaveatSubject::Metric { name, finding }, text);
+    }
+
     /// Returns the rows of table `R`, or an empty list if it is missing.
     pub fn rows<R: TableRow>(&self) -> Vec<R> {
         let table = self.tables.iter().find(|table| table.name == R::TABLE);
@@ -45,12 +69,6 @@ impl TrialOutcome {
             .and_then(|table| table.read().ok())
             .unwrap_or_default()
     }
-}
-
-/// Returns the first words of a caveat about one metric. Verdicts on the metric repeat such
-/// caveats.
-pub fn caveat_subject(name: &str, what: &str) -> String {
-    format!("The metric “{what}” (`{name}`)")
 }
 
 /// The definition of a metric that trials report.
@@ -118,6 +136,8 @@ pub enum MetricUnit {
     KilobitsPerSecond,
     MegabitsPerSecond,
     GigabitsPerSecond,
+    Joules,
+    Micrograms,
 }
 
 impl MetricUnit {
@@ -139,11 +159,19 @@ impl MetricUnit {
             Self::KilobitsPerSecond => "kbit/s",
             Self::MegabitsPerSecond => "Mbit/s",
             Self::GigabitsPerSecond => "Gbit/s",
+            Self::Joules => "J",
+            Self::Micrograms => "µg",
         }
     }
 
     pub fn is_bit_rate(self) -> bool {
-        self.name().ends_with("bit/s")
+        matches!(
+            self,
+            Self::BitsPerSecond
+                | Self::KilobitsPerSecond
+                | Self::MegabitsPerSecond
+                | Self::GigabitsPerSecond
+        )
     }
 
     /// Returns the factor that converts values from the unit called `name` to this unit, if both

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::heat_map::{name_or_empty, node_name};
 use super::number_format::{counted, thousands};
-use longhaul_core::message::{Message, texts};
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeName;
 use longhaul_measure::{LargePacketResult, SendCounts};
@@ -16,10 +16,6 @@ const MAX_LISTED: usize = 5;
 
 /// Describes the paths that drop large packets or could not be tested. Returns a single line if all
 /// passed, and none if the check did not run.
-pub fn large_lines(names: &[NodeName], large: &[LargePacketResult]) -> Vec<String> {
-    texts(large_messages(names, large))
-}
-
 pub(crate) fn large_messages(names: &[NodeName], large: &[LargePacketResult]) -> Vec<Message> {
     if large.is_empty() {
         return Vec::new();
@@ -121,6 +117,7 @@ impl<'a> LargePacketEntry<'a> {
 mod tests {
     use super::*;
     use crate::test_fixtures::numbered;
+    use longhaul_core::message::texts;
 
     #[test]
     fn lists_untested_paths_and_paths_that_drop_large_packets() {
@@ -143,17 +140,17 @@ mod tests {
             ..good.clone()
         };
         let names = numbered(3);
-        assert_eq!(large_lines(&names, &[]), Vec::<String>::new());
+        assert_eq!(texts(large_messages(&names, &[])), Vec::<String>::new());
         let fine = "large packets: delivered from 2 nodes over TCP and UDP";
         let other = LargePacketResult {
             from: 2,
             ..good.clone()
         };
         assert_eq!(
-            large_lines(&names, &[good.clone(), good.clone(), other]),
+            texts(large_messages(&names, &[good.clone(), good.clone(), other])),
             [fine]
         );
-        let lines = large_lines(&names, &[good, bad, shut]);
+        let lines = texts(large_messages(&names, &[good, bad, shut]));
         assert_eq!(
             lines[0],
             "large packets do not get through: n2 → n2: 23 of 46 TCP segments lost"

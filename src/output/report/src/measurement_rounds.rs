@@ -69,14 +69,9 @@ pub fn path_name(names: &[NodeName], path: &PathResult) -> String {
     format!("{from}→{to}")
 }
 
-/// Formats a round as a summary line, the worst failing paths, and its notes. Each line starts with
-/// the time and round number and ends with a newline.
-pub fn round_lines(names: &[NodeName], round: &MeasurementRound) -> String {
-    round_lines_with(names, round, &[])
-}
-
-/// Like [`round_lines`], with the `traffic` at the end of the summary.
-pub fn round_lines_with(
+/// Formats a round as a summary line that ends with the `traffic`, the worst failing paths, and its
+/// notes. Each line starts with the time and round number and ends with a newline.
+pub fn round_lines(
     names: &[NodeName],
     round: &MeasurementRound,
     traffic: &[NodeTraffic],
@@ -195,18 +190,13 @@ fn millis(ms: f64, signed: bool) -> String {
     format!("{} ms", text.trim_end_matches('0').trim_end_matches('.'))
 }
 
-/// Formats a round as one newline-terminated JSON line with totals and every failing path.
-/// `testbed` is the kind and name, written as `"lab":"trade"`.
-pub fn round_json(testbed: (&str, &str), names: &[NodeName], round: &MeasurementRound) -> String {
-    round_json_with(testbed, names, round, None)
-}
-
-/// Like [`round_json`]. If the `traffic` is given, the line also has that and all paths.
-pub fn round_json_with(
+/// Formats a round as one newline-terminated JSON line with totals, paths and traffic. `testbed` is
+/// the kind and name, written as `"lab":"trade"`.
+pub fn round_json(
     testbed: (&str, &str),
     names: &[NodeName],
     round: &MeasurementRound,
-    traffic: Option<&[NodeTraffic]>,
+    traffic: &[NodeTraffic],
 ) -> String {
     let comparison = &round.comparison;
     let all = comparison.paths.iter();
@@ -229,10 +219,9 @@ pub fn round_json_with(
             .map(|path| PathJsonEntry::new(names, comparison, path))
             .collect(),
         notes: &round.notes,
-        delays: traffic.map(|_| {
-            all.map(|path| PathJsonEntry::new(names, comparison, path))
-                .collect()
-        }),
+        delays: all
+            .map(|path| PathJsonEntry::new(names, comparison, path))
+            .collect(),
         traffic,
     };
     // Serializing fails only for non-string map keys or a failing writer; neither occurs here.
@@ -258,10 +247,8 @@ struct RoundJsonLine<'a> {
     missing: BTreeMap<String, String>,
     outside: Vec<PathJsonEntry>,
     notes: &'a [String],
-    #[serde(skip_serializing_if = "Option::is_none")]
-    delays: Option<Vec<PathJsonEntry>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    traffic: Option<&'a [NodeTraffic]>,
+    delays: Vec<PathJsonEntry>,
+    traffic: &'a [NodeTraffic],
 }
 
 #[derive(Serialize)]
@@ -336,7 +323,7 @@ mod tests {
     #[test]
     fn round_lists_summary_and_failures() {
         let (names, _, comparison) = three_nodes();
-        insta::assert_snapshot!(round_lines(&names, &round(comparison)), @r#"
+        insta::assert_snapshot!(round_lines(&names, &round(comparison), &[]), @r#"
         2026-11-21T23:00:00Z round 3: 6 paths, |error| p50 0.044 ms, max 3.51 ms, 3 of 12 lost, 2 out of tolerance, worst Rome, "IT"→Oslo unknown
         2026-11-21T23:00:00Z round 3: out of tolerance: Rome, "IT"→Oslo applied 7 ms, measured nothing, error unknown, 2 of 2 lost
         2026-11-21T23:00:00Z round 3: out of tolerance: Rome, "IT"→Paris applied 20 ms, measured 23.5 ms, error +3.5 ms, 0 of 2 lost
@@ -356,7 +343,7 @@ mod tests {
         // error.
         let share = comparison.share_of_allowed(&comparison.paths[4]);
         assert_eq!(share, Some(2.0));
-        let lines = round_lines(&names, &round(comparison));
+        let lines = round_lines(&names, &round(comparison), &[]);
         assert!(
             lines.contains("applied 20 ms, expected 19.5 ms, measured 23.5 ms, error +4 ms"),
             "{lines}"
@@ -376,7 +363,7 @@ mod tests {
             dropped: 0,
             ..round(comparison)
         };
-        insta::assert_snapshot!(round_lines(&names, &round), @r#"
+        insta::assert_snapshot!(round_lines(&names, &round, &[]), @r#"
         2026-11-21T23:00:00Z round 3: 2 paths, |error| p50 0 ms, max 0.07 ms, 0 of 2 lost, none out of tolerance
         "#);
     }
@@ -384,7 +371,7 @@ mod tests {
     #[test]
     fn json_line_matches_text() {
         let (names, _, comparison) = three_nodes();
-        let text = round_json(("lab", "trade"), &names, &round(comparison));
+        let text = round_json(("lab", "trade"), &names, &round(comparison), &[]);
         assert_eq!((text.lines().count(), text.ends_with('\n')), (1, true));
         let value: serde_json::Value = longhaul_core::json::from_str(&text).unwrap();
         assert_eq!(

@@ -5,13 +5,12 @@ use crate::large_packet_results::large_messages;
 use crate::link_results::{self, link_lines};
 use crate::number_format::{counted, thousands};
 use crate::path_tables::{
-    MATRIX_TABLE_NODES, fitted_matrix, missing_lines, path_table, round_trip_table,
+    MATRIX_TABLE_NODES, matrix_table, missing_lines, path_table, round_trip_table,
     selected_path_table, shortest, span_millis,
 };
 use crate::rate_check_results::rate_messages;
 use crate::verdict_text::{
-    lines_for_causes, long_tail, reachability_line, summary_line_with_links, undersampled_text,
-    verdict_text,
+    lines_for_causes, long_tail, reachability_line, summary_line, undersampled_text, verdict_text,
 };
 use longhaul_core::message::{Message, Role, results, texts, with_role};
 use longhaul_core::topology::NodeName;
@@ -87,12 +86,7 @@ impl<'a> MeasurementSummary<'a> {
 
         let mut tables = Vec::new();
         if names.len() <= MATRIX_TABLE_NODES {
-            tables.extend(fitted_matrix(
-                names,
-                comparison,
-                columns,
-                self.judges_delays,
-            ));
+            tables.extend(matrix_table(names, comparison, columns, self.judges_delays));
         }
 
         // The latencies of a real network are the result, even if they fit no matrix.
@@ -153,7 +147,7 @@ impl<'a> MeasurementSummary<'a> {
         } = *self;
         let check = &self.check;
         let mut messages = vec![Message::detail(if self.judges_delays {
-            summary_line_with_links(comparison, check, links)
+            summary_line(comparison, check, links)
         } else {
             reachability_line(comparison)
         })];

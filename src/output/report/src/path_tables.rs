@@ -28,22 +28,13 @@ const LINES: ContentLineStyle = ContentLineStyle::none().junction(' ');
 /// Maximum length of a node name in the sender-by-receiver table.
 const MAX_NAME_CHARS: usize = 16;
 
-/// Formats "intended/measured" median delays in milliseconds, with senders as rows and receivers as
-/// columns.
+/// Formats median delays in milliseconds, with senders as rows and receivers as columns. With
+/// `shows_intended`, each cell is "intended/measured".
 ///
 /// `!` marks a path outside the tolerance, and `?` one on which no probe arrived. Intended for at
 /// most [`MATRIX_TABLE_NODES`] nodes; `names` are the nodes of the comparison's matrix. Drops one
 /// decimal if the table is wider than `columns`, and returns `None` if it still does not fit.
-pub fn matrix_table(
-    names: &[NodeName],
-    comparison: &DelayComparison,
-    columns: usize,
-) -> Option<String> {
-    fitted_matrix(names, comparison, columns, true)
-}
-
-/// Like [`matrix_table`], with the intended delays only if `shows_intended` is set.
-pub(super) fn fitted_matrix(
+pub(super) fn matrix_table(
     names: &[NodeName],
     comparison: &DelayComparison,
     columns: usize,
@@ -437,7 +428,7 @@ mod tests {
     #[test]
     fn matrix_table_shows_intended_and_measured() {
         let (names, _, comparison) = three_nodes();
-        insta::assert_snapshot!(matrix_table(&names, &comparison, 80).unwrap(), @r#"
+        insta::assert_snapshot!(matrix_table(&names, &comparison, 80, true).unwrap(), @r#"
         from\to         Paris      Oslo  Rome, "IT"
         ────────────────────────────────────────────
         Paris               -  10/10.04    20/20.03
@@ -486,7 +477,7 @@ mod tests {
     #[test]
     fn narrow_terminal_drops_columns() {
         let (names, _, comparison) = three_nodes();
-        insta::assert_snapshot!(matrix_table(&names, &comparison, 43).unwrap(), @r#"
+        insta::assert_snapshot!(matrix_table(&names, &comparison, 43, true).unwrap(), @r#"
         from\to        Paris     Oslo  Rome, "IT"
         ──────────────────────────────────────────
         Paris              -  10/10.0     20/20.0
@@ -497,7 +488,7 @@ mod tests {
         ! outside the tolerance
         ? no probe arrived
         "#);
-        assert_eq!(matrix_table(&names, &comparison, 40), None);
+        assert_eq!(matrix_table(&names, &comparison, 40, true), None);
         insta::assert_snapshot!(path_table(&names, &comparison, 2, 78), @r#"
         from        to     intended  one-way  error     rtt  intended   lost  verdict
                                  ms   p50 ms     µs  p50 ms    rtt ms  /sent
@@ -559,7 +550,7 @@ mod tests {
                 let rule = lines[2].chars().count();
                 prop_assert!(lines.iter().all(|line| line.chars().count() <= rule), "{}", text);
             }
-            let text = matrix_table(&names, &comparison, usize::MAX).unwrap();
+            let text = matrix_table(&names, &comparison, usize::MAX, true).unwrap();
             let lines: Vec<&str> = text.lines().take_while(|line| !line.is_empty()).collect();
             prop_assert_eq!(visible_columns(&[&lines[..1], &lines[2..]].concat()), 4, "{}", text);
             let ends: Vec<usize> = lines.iter().map(|line| line.trim_end_matches('!').chars().count()).collect();

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::heat_map::{name_or_empty, node_name};
-use longhaul_core::message::{Message, texts};
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Rate;
@@ -14,10 +14,6 @@ const MAX_LISTED: usize = 5;
 
 /// Describes which paths reach their intended rate, which miss it, and which could not be
 /// saturated. Empty if no rates were measured.
-pub fn rate_lines(names: &[NodeName], rates: &[PathRateResult]) -> Vec<String> {
-    texts(rate_messages(names, rates))
-}
-
 pub(crate) fn rate_messages(names: &[NodeName], rates: &[PathRateResult]) -> Vec<Message> {
     let mut matching = 0;
     let mut wrong = Vec::new();
@@ -107,6 +103,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::test_fixtures::numbered;
+    use longhaul_core::message::texts;
 
     fn mbit(rate: &str) -> Rate {
         format!("{rate}mbit").parse().unwrap()
@@ -127,8 +124,11 @@ mod tests {
         let wrong = path(Ok(mbit("6.2345")));
         let unknown = path(Err("no answer".to_owned()));
         let names = numbered(2);
-        assert_eq!(rate_lines(&names, &[]), Vec::<String>::new());
-        let lines = rate_lines(&names, &[matching.clone(), matching, wrong, unknown]);
+        assert_eq!(texts(rate_messages(&names, &[])), Vec::<String>::new());
+        let lines = texts(rate_messages(
+            &names,
+            &[matching.clone(), matching, wrong, unknown],
+        ));
         assert_eq!(
             lines,
             [

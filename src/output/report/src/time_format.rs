@@ -1,6 +1,10 @@
 //! Formats the times of a recording, and chooses calendar ticks for a time axis. Dates are in UTC.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
+
+use jiff::Timestamp;
+use jiff::civil::Date;
+use jiff::tz::Offset;
 
 use crate::number_format::{number, ticks};
 use crate::recording::{History, Period};
@@ -10,8 +14,6 @@ const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 const UNITS: [(u64, &str); 4] = [(DAY, "d"), (HOUR, "h"), (MINUTE, "min"), (1, "s")];
 
-/// End of the year 9999, after which RFC 3339 has no dates.
-const LAST_SECOND: u64 = 253_402_300_799;
 /// The Unix epoch is a Thursday.
 const FIRST_MONDAY: u64 = 4 * DAY;
 /// Maximum number of steps along an axis, so that full dates fit side by side.
@@ -25,27 +27,31 @@ const STEPS: [(u64, &[u64]); 4] = [
 ];
 const MONTH_STEPS: [usize; 9] = [1, 2, 3, 6, 12, 24, 60, 120, 1_200];
 
-/// Formats a time as `2027-01-12T14:00:00Z`.
-fn timestamp(seconds: u64) -> String {
-    let time = UNIX_EPOCH + Duration::from_secs(seconds.min(LAST_SECOND));
-    humantime::format_rfc3339_seconds(time).to_string()
+/// Converts a time since the Unix epoch. The latest timestamp is in the year 9999.
+pub(crate) fn timestamp(at: Duration) -> Timestamp {
+    Timestamp::UNIX_EPOCH
+        .checked_add(at)
+        .unwrap_or(Timestamp::MAX)
 }
 
 /// Formats a time since the Unix epoch, with milliseconds if it has any.
 pub(crate) fn rfc3339(at: Duration) -> String {
-    if at.subsec_millis() == 0 || at.as_secs() >= LAST_SECOND {
-        return timestamp(at.as_secs());
-    }
-    humantime::format_rfc3339_millis(UNIX_EPOCH + at).to_string()
+    let decimals = if at.subsec_millis() == 0 { 0 } else { 3 };
+    format!("{:.decimals$}", timestamp(at))
+}
+
+fn strftime(seconds: u64, format: &str) -> String {
+    timestamp(Duration::from_secs(seconds))
+        .strftime(format)
+        .to_string()
 }
 
 fn date(seconds: u64) -> String {
-    timestamp(seconds)[..10].to_owned()
+    strftime(seconds, "%F")
 }
 
 pub(crate) fn time_of_day(seconds: u64, has_seconds: bool) -> String {
-    let end = if has_seconds { 19 } else { 16 };
-    timestamp(seconds)[11..end].to_owned()
+    strftime(seconds, if has_seconds { "%T" } else { "%R" })
 }
 
 /// Formats a duration in its two largest units: `1 h 5 min`.
@@ -159,21 +165,23 @@ fn month_ticks(first: u64, last: u64) -> Vec<(f64, String)> {
         .into_iter()
         .find(|months| *months as u64 * 31 * DAY * MAX_STEPS >= last - first)
         .unwrap_or(12_000);
-    let label_length = if step < 12 { 7 } else { 4 };
+    let format = if step < 12 { "%Y-%m" } else { "%Y" };
     ((1970_usize * 12).next_multiple_of(step)..)
         .step_by(step)
         .map_while(month_start)
         .skip_while(|at| *at < first)
         .take_while(|at| *at <= last)
-        .map(|at| (at as f64, date(at)[..label_length].to_owned()))
+        .map(|at| (at as f64, strftime(at, format)))
         .collect()
 }
 
 /// Returns the Unix time at which a month starts. Months count from January of the year 0.
 fn month_start(month: usize) -> Option<u64> {
-    let text = format!("{}-{:02}-01T00:00:00Z", month / 12, month % 12 + 1);
-    let time = humantime::parse_rfc3339(&text).ok()?;
-    Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs())
+    let year = i16::try_from(month / 12).ok()?;
+    let month = i8::try_from(month % 12 + 1).ok()?;
+    let midnight = Date::new(year, month, 1).ok()?.at(0, 0, 0, 0);
+    let start = Offset::UTC.to_timestamp(midnight).ok()?;
+    u64::try_from(start.as_second()).ok()
 }
 
 fn elapsed_ticks(period: Period) -> Vec<(f64, String)> {
@@ -224,6 +232,18 @@ mod tests {
             let labels = labels(1 << power);
             assert!((2..=9).contains(&labels.len()), "{power}: {labels:?}");
         }
+    }
+
+    #[test]
+    fn timestamps_have_milliseconds_only_if_needed() {
+        let start = Duration::from_secs(START);
+        for (micros, text) in [
+            (999, "2027-01-15T08:00:00Z"),
+            (500_999, "2027-01-15T08:00:00.500Z"),
+        ] {
+            assert_eq!(rfc3339(start + Duration::from_micros(micros)), text);
+        }
+        assert!(rfc3339(Duration::MAX).starts_with("9999-12-"));
     }
 
     #[test]

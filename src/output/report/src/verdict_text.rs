@@ -2,7 +2,7 @@
 
 use super::number_format::{counted, thousands};
 use super::path_tables::{span_millis, tolerance_text};
-use longhaul_core::message::{Message, Role, texts};
+use longhaul_core::message::{Message, Role};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::units::Span;
 use longhaul_measure::{
@@ -21,12 +21,7 @@ const LATE: Span = Span::from_millis(100);
 const LONG_TAIL: Span = Span::from_millis(1);
 
 /// Summarizes a run in one line: paths, probes, loss, error distribution, verdict and tolerance.
-pub fn summary_line(comparison: &DelayComparison, check: &ImpairmentCheck) -> String {
-    summary_line_with_links(comparison, check, &[])
-}
-
-/// Like [`summary_line`], for a run that has also filled shared links.
-pub fn summary_line_with_links(
+pub fn summary_line(
     comparison: &DelayComparison,
     check: &ImpairmentCheck,
     links: &[LinkVerdict],
@@ -222,16 +217,12 @@ fn remedy(comparison: &DelayComparison, needed: u64) -> String {
     format!("add --probes {needed}{takes}")
 }
 
-/// Returns one line for each reason why paths do not pass, with the number of paths.
-pub fn cause_lines(comparison: &DelayComparison) -> Vec<String> {
-    texts(lines_for_causes(comparison, |_| true))
-}
-
-/// Returns those [`cause_lines`] whose paths were not measured or not judged.
+/// Returns one line for each reason why paths were not measured or not judged.
 pub fn undecided_causes(comparison: &DelayComparison) -> Vec<Message> {
     lines_for_causes(comparison, |reason| reason.verdict() != Verdict::Fail)
 }
 
+/// Returns one line for each shown reason why paths do not pass, with the number of paths.
 pub(crate) fn lines_for_causes(
     comparison: &DelayComparison,
     is_shown: impl Fn(VerdictReason) -> bool,
@@ -304,12 +295,13 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::test_fixtures::{self, three_nodes};
+    use longhaul_core::message::texts;
     use longhaul_measure::{MeasuredFraction, PathImpairmentCheck, ProbeSample, RangeVerdict};
 
     #[test]
     fn summary_is_one_line() {
         let (_, _, comparison) = three_nodes();
-        insta::assert_snapshot!(summary_line(&comparison, &ImpairmentCheck::default()), @"6 paths, 12 probes, 3 lost; |error| p50 0.044 ms, p99 3.51 ms, max 3.51 ms; FAIL on 2 of 6 paths (tolerance: larger of 5 % and 1 ms on the median)");
+        insta::assert_snapshot!(summary_line(&comparison, &ImpairmentCheck::default(), &[]), @"6 paths, 12 probes, 3 lost; |error| p50 0.044 ms, p99 3.51 ms, max 3.51 ms; FAIL on 2 of 6 paths (tolerance: larger of 5 % and 1 ms on the median)");
     }
 
     fn one_ms_late(path: (usize, usize)) -> ProbeSample {
@@ -325,9 +317,9 @@ mod tests {
         let names = test_fixtures::numbered(2);
         let matrix = test_fixtures::matrix(&names, &[0, 10, 12, 0]);
         let good = test_fixtures::comparison(&matrix, &[one_ms_late((0, 1)), one_ms_late((1, 0))]);
-        insta::assert_snapshot!(summary_line(&good, &ImpairmentCheck::default()), @"2 paths, 2 probes, 0 lost; |error| p50 1 ms, p99 1 ms, max 1 ms; PASS (tolerance: larger of 5 % and 1 ms on the median)");
+        insta::assert_snapshot!(summary_line(&good, &ImpairmentCheck::default(), &[]), @"2 paths, 2 probes, 0 lost; |error| p50 1 ms, p99 1 ms, max 1 ms; PASS (tolerance: larger of 5 % and 1 ms on the median)");
         let bad = test_fixtures::comparison(&matrix, &[lost((0, 1)), lost((1, 0))]);
-        insta::assert_snapshot!(summary_line(&bad, &ImpairmentCheck::default()), @"2 paths, 2 probes, 2 lost; no probe arrived; FAIL on 2 of 2 paths (tolerance: larger of 5 % and 1 ms on the median)");
+        insta::assert_snapshot!(summary_line(&bad, &ImpairmentCheck::default(), &[]), @"2 paths, 2 probes, 2 lost; no probe arrived; FAIL on 2 of 2 paths (tolerance: larger of 5 % and 1 ms on the median)");
     }
 
     #[test]
@@ -352,6 +344,7 @@ mod tests {
         let line = summary_line(
             &test_fixtures::comparison(&matrix, &samples),
             &ImpairmentCheck::default(),
+            &[],
         );
         assert!(
             line.contains("PASS, with a long tail: over 1 % of the probes"),
@@ -425,7 +418,7 @@ mod tests {
         }
         comparison.latest = Span::from_micros(1_807_400);
         assert_eq!(
-            cause_lines(&comparison),
+            texts(lines_for_causes(&comparison, |_| true)),
             [
                 "failed: 1 path: the median delay is outside the tolerance",
                 "failed: 1 path: too many probes were lost to determine the delay; do firewalls admit pings (ICMP)?",
@@ -453,7 +446,7 @@ mod tests {
             "NOT MEASURED on 1 of 6 paths; NOT JUDGED on 1 of 6 paths, add --probes 28; the others pass"
         );
         assert!(
-            cause_lines(&comparison).contains(
+            texts(lines_for_causes(&comparison, |_| true)).contains(
                 &"not judged: 1 path: with so few probes, the deviation may be due to chance; add --probes 28"
                     .to_owned()
             )

@@ -145,11 +145,7 @@ fn median_lines(
                 (ascending[0], ascending[ascending.len() - 1]),
             )
         });
-        lines.push(Line {
-            name: kind.name().to_owned(),
-            category,
-            points: points.collect(),
-        });
+        lines.push(Line::new(kind.name(), category, points.collect()));
     }
     lines
 }
@@ -172,6 +168,7 @@ fn picture(
     let load = format!("{CLIENTS} clients, Poisson arrivals, {INSTANCES} instances");
     LineChart {
         title: format!("{title} at {RATE} requests/s"),
+        panel: None,
         subtitle: vec![format!("{load}; longhaul with {policy}"), spread],
         x: Axis::over("time since the first request (s)", times),
         y: Axis::log(unit, values.chain([paper])),

@@ -43,9 +43,7 @@ const MAX_CLIENTS: u32 = 10_000;
 
 /// Builds the balancing scenario from a plan. Fails if it is invalid for any of the plan's
 /// topologies.
-pub(super) fn balancing(
-    input: &ScenarioInput,
-) -> Result<(BalancingScenario, Option<MeasuredTimes>), PlanBuildError> {
+pub(super) fn balancing(input: &ScenarioInput) -> Result<BalancingScenario, PlanBuildError> {
     let own: PlanSections = input.parse()?;
     let document = &own.balancing.value;
     let measured = match &document.service.time.value {
@@ -91,7 +89,7 @@ pub(super) fn balancing(
             input.draws(NodeDraw::Clients);
         }
     }
-    Ok((BalancingScenario { events, ..built }, measured))
+    Ok(BalancingScenario { events, ..built })
 }
 
 /// Builds the scenario, leaving out its timeline events.
@@ -123,6 +121,7 @@ fn without_events(
         duration,
         warm_up,
         service,
+        measured_times: measured.cloned(),
         instances: instances(&document.instances, service.cores, input.topologies)?,
         clients,
         qos: Qos {

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::build_scenario::balancing;
-use super::measured_times::MeasuredScenario;
 use super::metrics::{METRICS, metrics};
 use super::simulate::{simulate, simulate_program};
 use super::{BalancingScenario, TimelineEvent};
@@ -63,14 +62,11 @@ impl ExperimentKind for BalancingKind {
     }
 
     fn scenario(&self, input: &ScenarioInput) -> Result<Arc<dyn Scenario>, PlanBuildError> {
-        Ok(match balancing(input)? {
-            (base, Some(times)) => Arc::new(MeasuredScenario { base, times }),
-            (base, None) => Arc::new(base),
-        })
+        Ok(Arc::new(balancing(input)?))
     }
 
-    fn facts(&self, written: Value) -> serde_json::Result<ReportParameters> {
-        ReportParameters::read::<BalancingReportParameters>(NAME, written)
+    fn read_report_parameters(&self, stored: Value) -> serde_json::Result<ReportParameters> {
+        ReportParameters::read::<BalancingReportParameters>(NAME, stored)
     }
 }
 
@@ -79,11 +75,7 @@ impl BalancingScenario {
     pub fn from_trial<'a>(trial: &Trial<'a>) -> Option<(&'a Self, &'static balance::Policy)> {
         let scenario: &dyn Any = &*trial.point.scenario;
         let policy = balance::find(trial.strategy.policy.name)?;
-        let measured = scenario.downcast_ref::<MeasuredScenario>();
-        let balancing = measured
-            .map(|measured| &measured.base)
-            .or(scenario.downcast_ref())?;
-        Some((balancing, policy))
+        Some((scenario.downcast_ref()?, policy))
     }
 }
 
@@ -92,12 +84,12 @@ impl Scenario for BalancingScenario {
         metrics(!self.events.is_empty())
     }
 
-    fn words(&self) -> Vec<(String, String)> {
-        self.in_words().0
+    fn describe(&self) -> Vec<(String, String)> {
+        self.description().0
     }
 
-    fn facts(&self) -> ReportParameters {
-        let facts = BalancingReportParameters {
+    fn report_parameters(&self) -> ReportParameters {
+        let parameters = BalancingReportParameters {
             duration: self.duration,
             warm_up: self.warm_up,
             within: self.qos.within,
@@ -106,10 +98,10 @@ impl Scenario for BalancingScenario {
             events: self
                 .events
                 .iter()
-                .map(|(at, change)| (*at, change.words()))
+                .map(|(at, change)| (*at, change.describe()))
                 .collect(),
         };
-        ReportParameters::from_report(NAME, facts)
+        ReportParameters::new(NAME, parameters)
     }
 
     fn later_delays(&self) -> Vec<(String, &DelayMatrix)> {
@@ -124,10 +116,9 @@ impl Scenario for BalancingScenario {
             .collect()
     }
 
-    fn simulate(&self, trial: &Trial, _: TrialClock) -> Result<SimulationResult, String> {
+    fn simulate(&self, trial: &Trial, _: TrialClock) -> Result<SimulationResult, TrialError> {
         let policy = trial.strategy.policy.name;
-        let policy = balance::find(policy)
-            .ok_or_else(|| format!("`{policy}` is not a load-balancing policy"))?;
+        let policy = balance::find(policy).ok_or(TrialError::UnknownPolicy(policy))?;
         Ok(simulate(self, policy, trial))
     }
 
@@ -140,7 +131,7 @@ impl Scenario for BalancingScenario {
         Some(simulate_program(self, trial, connection).map_err(TrialError::Program))
     }
 
-    fn live(&self) -> Option<&dyn RealProcessScenario> {
+    fn real_processes(&self) -> Option<&dyn RealProcessScenario> {
         Some(self)
     }
 }

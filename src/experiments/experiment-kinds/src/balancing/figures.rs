@@ -52,9 +52,9 @@ impl KindReportSections for BalancingReportParameters {
     }
 }
 
-fn qos_bound(facts: &BalancingReportParameters) -> ThresholdLine {
-    let percent = number(facts.at_least * 100.0, 0, false);
-    ThresholdLine::Level(facts.at_least, format!("target: {percent} %"))
+fn qos_bound(parameters: &BalancingReportParameters) -> ThresholdLine {
+    let percent = number(parameters.at_least * 100.0, 0, false);
+    ThresholdLine::Level(parameters.at_least, format!("target: {percent} %"))
 }
 
 /// Returns, for each second, the fraction of requests answered in time in the rolling window that
@@ -79,28 +79,30 @@ fn windows(counts: &[PerSecondRow], length: usize, skipped: usize) -> Vec<f64> {
 
 /// Plots the rolling fraction of requests answered in time (QEdgeProxy paper, figures 6, 10 and
 /// 11).
-fn rolling(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
-    let length = whole_seconds(facts.window).max(1);
-    let skipped = whole_seconds(facts.warm_up);
+fn rolling(parameters: &BalancingReportParameters, input: &FigureInput) -> Block {
+    let length = whole_seconds(parameters.window).max(1);
+    let skipped = whole_seconds(parameters.warm_up);
     let curves = StrategyCurves::read(input, |trial| windows(&trial.rows(), length, skipped));
-    let strategies = curves.lines(&seconds(facts.duration), "requestsOk", |shares, second| {
-        shares.get(second).copied().unwrap_or(f64::NAN)
-    });
+    let strategies = curves.lines(
+        &seconds(parameters.duration),
+        "requestsOk",
+        |shares, second| shares.get(second).copied().unwrap_or(f64::NAN),
+    );
     let mut points = strategies.iter().flat_map(|line| &line.points);
     let subtitle = if points.all(|point| !point.at.1.is_finite()) {
         vec![format!(
             "no data: the measured period is shorter than the rolling window of {}",
-            facts.window
+            parameters.window
         )]
     } else {
         let mut subtitle = vec![format!(
             "latency limit {}, rolling window of {}",
-            facts.within, facts.window
+            parameters.within, parameters.window
         )];
         subtitle.extend(curves.subtitle());
         subtitle
     };
-    let end = facts.duration.as_millis_f64() / 1_000.0;
+    let end = parameters.duration.as_millis_f64() / 1_000.0;
     let x = Axis::over("time since the start of the run (s)", [0.0, end]);
     let lows = strategies
         .iter()
@@ -108,15 +110,15 @@ fn rolling(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
         .map(|point| point.edges.0.1);
     let y = longhaul_experiment::report::share_axis(
         "requests answered in time",
-        lows.chain([facts.at_least]),
+        lows.chain([parameters.at_least]),
     );
     let title = "Requests answered in time during the run";
     let mut picture = picture(title, subtitle, (x, y), strategies);
-    picture.events = input.event_marks(&facts.events);
-    picture.bounds.push(qos_bound(facts));
+    picture.events = input.event_marks(&parameters.events);
+    picture.bounds.push(qos_bound(parameters));
     let caption = format!(
         "The share of requests answered within {}, over a rolling window of {}, by strategy.",
-        facts.within, facts.window
+        parameters.within, parameters.window
     );
     figure("rolling-success", caption, picture)
 }
@@ -125,20 +127,20 @@ fn whole_seconds(span: Span) -> usize {
     usize::try_from(span.as_nanos() / 1_000_000_000).unwrap_or(1)
 }
 
-fn latency(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
-    let limit = format!("latency limit: {}", facts.within);
+fn latency(parameters: &BalancingReportParameters, input: &FigureInput) -> Block {
+    let limit = format!("latency limit: {}", parameters.within);
     let picture = latency_distribution::chart(
         input,
         |trial| vec![(1.0, trial.rows())],
         ("Latency distribution", "request latency (ms)"),
-        (facts.within, limit),
+        (parameters.within, limit),
     );
     let caption = "Cumulative distribution of the latency of answered requests; the time axis is logarithmic.";
     figure("latency", caption.to_owned(), picture)
 }
 
 /// Plots each client's fraction of requests answered in time (QEdgeProxy paper, figure 5).
-fn clients(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
+fn clients(parameters: &BalancingReportParameters, input: &FigureInput) -> Block {
     let spread = |(category, name): (usize, &str)| {
         let values: Vec<f64> = input
             .on_first(category)
@@ -146,7 +148,7 @@ fn clients(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
             .filter(|client| client.requests > 0)
             .map(|client| client.share)
             .collect();
-        let below = values.iter().filter(|share| **share < facts.at_least);
+        let below = values.iter().filter(|share| **share < parameters.at_least);
         BoxSeries {
             name: name.to_owned(),
             note: format!("{} of {} below target", below.count(), values.len()),
@@ -154,7 +156,7 @@ fn clients(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
             values,
         }
     };
-    let share = number(facts.at_least * 100.0, 0, false);
+    let share = number(parameters.at_least * 100.0, 0, false);
     let mut subtitle = input.subtitle();
     subtitle.extend([
         "dot: one client in one repetition".to_owned(),
@@ -166,7 +168,7 @@ fn clients(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
         subtitle,
         y: Axis::percent("requests answered in time, per client"),
         boxes: input.strategies().map(spread).collect(),
-        bounds: vec![qos_bound(facts)],
+        bounds: vec![qos_bound(parameters)],
     };
     let caption =
         "The share of each client's requests that was answered in time, over the whole run.";
@@ -195,6 +197,7 @@ fn instance_bars(
             groups[index].bars.push(Bar {
                 category,
                 value: Some(read(row)).filter(|value| value.is_finite()),
+                is_valid: true,
                 interval: None,
                 dots: Vec::new(),
                 text: String::new(),
@@ -218,8 +221,9 @@ fn instance_bars(
 }
 
 /// Plots the request rate per instance (QEdgeProxy paper, figure 7).
-fn rates(facts: &BalancingReportParameters, input: &FigureInput) -> Block {
-    let seconds = (facts.duration.as_millis_f64() - facts.warm_up.as_millis_f64()) / 1_000.0;
+fn rates(parameters: &BalancingReportParameters, input: &FigureInput) -> Block {
+    let seconds =
+        (parameters.duration.as_millis_f64() - parameters.warm_up.as_millis_f64()) / 1_000.0;
     let title = "Request rate per instance";
     let picture = instance_bars(input, title, "requests per second", |row| {
         row.requests as f64 / seconds

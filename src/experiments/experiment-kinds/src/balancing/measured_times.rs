@@ -1,23 +1,12 @@
 //! Service times that are drawn from a file of measurements.
 
-use std::any::Any;
-
 use rand_chacha::ChaCha8Rng;
 
-use super::BalancingScenario;
-use super::scenario_description::SERVICE_TIME;
 use crate::shared_plan_fields::{MeasuredTimesDocument, bounded};
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::Span;
 use longhaul_dataplane::workload::ServiceTime;
-use longhaul_experiment::kind_traits::{
-    RealProcessScenario, ReportParameters, Scenario, SimulationResult, Trial, TrialClock,
-    TrialError,
-};
 use longhaul_experiment::plan::{PlanBuildError, PlanErrorKind, ScenarioInput};
-use longhaul_experiment::trial_outcome::MetricSpec;
-use longhaul_external_policies::PolicyConnection;
-use longhaul_matrix::DelayMatrix;
 use longhaul_sheet::{ColumnHeader, ColumnMeaning, Sheet, SheetNote};
 use longhaul_sim::unit_interval;
 
@@ -54,10 +43,13 @@ impl MeasuredTimes {
         Ok(measured)
     }
 
-    /// Returns the times of a trial, if it has any.
-    pub(super) fn of<'a>(trial: &Trial<'a>) -> Option<&'a Self> {
-        let scenario: &dyn Any = &*trial.point.scenario;
-        Some(&scenario.downcast_ref::<MeasuredScenario>()?.times)
+    pub(super) fn describe(&self) -> String {
+        let (mean, cv) = self.moments();
+        format!(
+            "drawn from {} measurements in {}, mean {mean:.3} ms, coefficient of variation {cv:.2}",
+            self.times.len(),
+            self.file
+        )
     }
 
     /// Returns the mean in milliseconds, and the coefficient of variation.
@@ -145,58 +137,6 @@ fn parse(file: &str, bytes: &[u8]) -> Result<Vec<Span>, String> {
         ));
     }
     Ok(times)
-}
-
-/// A balancing scenario whose clients draw their service times from measurements.
-#[derive(Debug)]
-pub(super) struct MeasuredScenario {
-    /// Its service time is the [summary](MeasuredTimes::summary) of `times`.
-    pub(super) base: BalancingScenario,
-    pub(super) times: MeasuredTimes,
-}
-
-impl Scenario for MeasuredScenario {
-    fn metrics(&self) -> &[MetricSpec] {
-        self.base.metrics()
-    }
-
-    fn facts(&self) -> ReportParameters {
-        self.base.facts()
-    }
-
-    fn later_delays(&self) -> Vec<(String, &DelayMatrix)> {
-        self.base.later_delays()
-    }
-
-    fn simulate(&self, trial: &Trial, clock: TrialClock) -> Result<SimulationResult, String> {
-        self.base.simulate(trial, clock)
-    }
-
-    fn simulate_program(
-        &self,
-        trial: &Trial,
-        clock: TrialClock,
-        connection: &mut dyn PolicyConnection,
-    ) -> Option<Result<SimulationResult, TrialError>> {
-        self.base.simulate_program(trial, clock, connection)
-    }
-
-    fn live(&self) -> Option<&dyn RealProcessScenario> {
-        self.base.live()
-    }
-
-    fn words(&self) -> Vec<(String, String)> {
-        let MeasuredTimes { file, times } = &self.times;
-        let (mean, cv) = self.times.moments();
-        let mut words = self.base.words();
-        for (_, text) in words.iter_mut().filter(|(name, _)| name == SERVICE_TIME) {
-            *text = format!(
-                "drawn from {} measurements in {file}, mean {mean:.3} ms, coefficient of variation {cv:.2}",
-                times.len()
-            );
-        }
-        words
-    }
 }
 
 #[cfg(test)]

@@ -24,6 +24,7 @@ mod table_rows;
 pub(crate) use experiment_kind::KIND;
 pub use simulate::{PreparedTrial, simulate};
 
+use self::measured_times::MeasuredTimes;
 use crate::shared_plan_fields::ReplacementMatrix;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Moment, Rtt, Span};
@@ -38,6 +39,9 @@ pub struct BalancingScenario {
     /// Initial period whose requests are excluded from the results.
     pub warm_up: Span,
     pub service: ServiceSettings,
+    /// The measurements from which clients draw their service times. The time in `service` is then
+    /// their [summary](MeasuredTimes::summary).
+    measured_times: Option<MeasuredTimes>,
     pub instances: InstancePlacement,
     /// The initial client groups. A node hosts the clients of every group that applies to it.
     pub clients: Vec<ClientSettings>,

@@ -6,7 +6,6 @@ use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::kind_traits::Trial;
 
-use super::measured_times::MeasuredTimes;
 use super::{BalancingScenario, RequestSource, TracedRequest};
 
 /// Identifies a client within the plan.
@@ -50,7 +49,6 @@ impl BalancingScenario {
 pub(super) struct RequestGenerator<'a> {
     plan: &'a BalancingScenario,
     source: &'a RequestSource,
-    measured: Option<&'a MeasuredTimes>,
     /// Remaining requests of a trace.
     traced: std::slice::Iter<'a, TracedRequest>,
     next: Option<NextRequest>,
@@ -78,7 +76,6 @@ impl<'a> RequestGenerator<'a> {
         let mut generator = Self {
             plan,
             source,
-            measured: MeasuredTimes::of(trial),
             traced: [].iter(),
             next: None,
             arrivals: trial.streams.stream("client", number as u64),
@@ -115,10 +112,11 @@ impl<'a> RequestGenerator<'a> {
             }),
             RequestSource::Traced { .. } => self.traced_next(),
         };
-        next.work.unwrap_or_else(|| match self.measured {
-            Some(times) => times.draw(&mut self.work),
-            None => self.plan.service.time.draw(&mut self.work),
-        })
+        next.work
+            .unwrap_or_else(|| match &self.plan.measured_times {
+                Some(times) => times.draw(&mut self.work),
+                None => self.plan.service.time.draw(&mut self.work),
+            })
     }
 
     fn traced_next(&mut self) -> Option<NextRequest> {

@@ -11,27 +11,31 @@ use longhaul_report::plot::Axis;
 
 /// Plots the satisfied clients in each window. Returns `None` if no trial has recorded them.
 pub(super) fn satisfied_clients(
-    facts: &BalancingReportParameters,
+    parameters: &BalancingReportParameters,
     input: &FigureInput,
 ) -> Option<Block> {
     let curves = StrategyCurves::read(input, TrialTables::rows::<WindowRow>);
     if curves.iter().all(Vec::is_empty) {
         return None;
     }
-    let strategies = curves.lines(&seconds(facts.duration), "clientsOk", |rows, second| {
-        rows.binary_search_by_key(&(second + 1), |row| row.end_s)
-            .map_or(f64::NAN, |index| rows[index].share())
-    });
+    let strategies = curves.lines(
+        &seconds(parameters.duration),
+        "clientsOk",
+        |rows, second| {
+            rows.binary_search_by_key(&(second + 1), |row| row.end_s)
+                .map_or(f64::NAN, |index| rows[index].share())
+        },
+    );
     let target = format!(
         "{} % of their requests answered within {}, over the last {}",
-        number(facts.at_least * 100.0, 0, false),
-        facts.within,
-        facts.window
+        number(parameters.at_least * 100.0, 0, false),
+        parameters.within,
+        parameters.window
     );
     let caption = format!("The share of clients that had {target}.");
     let mut subtitle = vec![target];
     subtitle.extend(curves.subtitle());
-    let end = facts.duration.as_secs_f64();
+    let end = parameters.duration.as_secs_f64();
     let x = Axis::over("time since the start of the run (s)", [0.0, end]);
     let y = Axis::percent("satisfied clients");
     let mut picture = picture(
@@ -40,6 +44,6 @@ pub(super) fn satisfied_clients(
         (x, y),
         strategies,
     );
-    picture.events = input.event_marks(&facts.events);
+    picture.events = input.event_marks(&parameters.events);
     Some(figure("satisfied-clients", caption, picture))
 }

@@ -4,15 +4,13 @@ use super::{
     BalancingScenario, ClientGroup, ClientSettings, ConnectionMode, InstancePlacement,
     NodeSelection, QueueDiscipline, RequestSource, TimelineEvent,
 };
-use crate::shared_plan_fields::{profile_in_words, time_in_words};
+use crate::shared_plan_fields::{describe_profile, describe_time};
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
 use longhaul_experiment::kind_traits::ScenarioDescription;
 
-pub(super) const SERVICE_TIME: &str = "service time";
-
 impl BalancingScenario {
-    pub(super) fn in_words(&self) -> ScenarioDescription {
+    pub(super) fn description(&self) -> ScenarioDescription {
         let Self {
             clients,
             qos,
@@ -21,15 +19,19 @@ impl BalancingScenario {
         } = self;
         let mut description = ScenarioDescription::default();
         description.add("duration", self.duration);
-        let clients: Vec<String> = clients.iter().map(ClientSettings::words).collect();
+        let clients: Vec<String> = clients.iter().map(ClientSettings::describe).collect();
         description.add("clients", clients.join("; "));
-        description.add("instances", self.instances.words());
-        description.add(SERVICE_TIME, time_in_words(service.time));
+        description.add("instances", self.instances.describe());
+        let time = match &self.measured_times {
+            Some(times) => times.describe(),
+            None => describe_time(service.time),
+        };
+        description.add("service time", time);
         let discipline = match service.discipline {
             QueueDiscipline::Fifo => "first come, first served",
             QueueDiscipline::Sharing => "processor sharing",
         };
-        let cores = format!("{}, {discipline}", self.cores_in_words());
+        let cores = format!("{}, {discipline}", self.describe_cores());
         description.add("cores per instance", cores);
         let share = qos.at_least * 100.0;
         let kept = format!(
@@ -48,13 +50,13 @@ impl BalancingScenario {
             description.add("warm-up (excluded from results)", self.warm_up);
         }
         for (at, change) in &self.events {
-            description.add(&format!("at {at}"), change.words());
+            description.add(&format!("at {at}"), change.describe());
         }
         description
     }
 
     /// Formats the cores per instance, as a range if they differ.
-    fn cores_in_words(&self) -> String {
+    fn describe_cores(&self) -> String {
         let InstancePlacement::On(instances) = &self.instances else {
             return self.service.cores.to_string();
         };
@@ -68,7 +70,7 @@ impl BalancingScenario {
 }
 
 impl InstancePlacement {
-    fn words(&self) -> String {
+    fn describe(&self) -> String {
         match self {
             Self::KCenter { count, first } => {
                 let first = first.as_ref().map_or("a random node", NodeName::as_str);
@@ -91,7 +93,7 @@ impl InstancePlacement {
 }
 
 impl ClientSettings {
-    fn words(&self) -> String {
+    fn describe(&self) -> String {
         let each = self.each;
         let location = match &self.on {
             None => "per node".to_owned(),
@@ -100,7 +102,7 @@ impl ClientSettings {
         };
         match &self.source {
             RequestSource::Drawn(profile) => {
-                format!("{each} {location} at {}", profile_in_words(profile))
+                format!("{each} {location} at {}", describe_profile(profile))
             }
             RequestSource::Traced { file, .. } => format!("{each} {location}, replaying {file}"),
         }
@@ -109,23 +111,23 @@ impl ClientSettings {
 
 impl TimelineEvent {
     /// Describes the change in a phrase such as `3 clients join`.
-    pub(super) fn words(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         match self {
-            Self::Join(crowd) => crowd.words("join"),
-            Self::Leave(crowd) => crowd.words("leave"),
+            Self::Join(crowd) => crowd.describe("join"),
+            Self::Leave(crowd) => crowd.describe("leave"),
             Self::Add(node) => format!("an instance appears on {node}"),
             Self::Remove(instance) => format!("instance i{} is removed", instance + 1),
             Self::Fail(instance) => format!("instance i{} fails", instance + 1),
             Self::Cut(node) => format!("{node} is cut off"),
             Self::Rejoin(node) => format!("{node} is back"),
-            Self::Matrix(new) => new.words(),
-            Self::Link(link) => link.words(),
+            Self::Matrix(new) => new.describe(),
+            Self::Link(link) => link.describe(),
         }
     }
 }
 
 impl ClientGroup {
-    fn words(&self, verb: &str) -> String {
+    fn describe(&self, verb: &str) -> String {
         let nodes = match &self.nodes {
             NodeSelection::Drawn(count) => format!("{count} random nodes"),
             NodeSelection::Named(names) => listed(names),

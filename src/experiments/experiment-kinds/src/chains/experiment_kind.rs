@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::build_scenario::scenario;
 use super::metrics::{FAILURE_METRICS, validity};
 use super::{ChainsScenario, METRICS, figures, simulate};
-use crate::shared_plan_fields::profile_in_words;
+use crate::shared_plan_fields::describe_profile;
 use longhaul_experiment::kind_traits::{
     ExperimentKind, FigureInput, KindReportSections, ReportParameters, Scenario, SimulationResult,
     Trial, TrialClock, TrialError,
@@ -67,16 +67,15 @@ impl ExperimentKind for ChainsKind {
         Ok(Arc::new(scenario(input)?))
     }
 
-    fn facts(&self, written: Value) -> serde_json::Result<ReportParameters> {
-        let facts: ChainsReportParameters = longhaul_core::json::from_value(written)?;
-        Ok(ReportParameters::from_report(NAME, facts))
+    fn read_report_parameters(&self, stored: Value) -> serde_json::Result<ReportParameters> {
+        ReportParameters::read::<ChainsReportParameters>(NAME, stored)
     }
 }
 
 /// Scenario parameters that the figures need.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ChainsReportParameters {
+pub(crate) struct ChainsReportParameters {
     /// Total service time of a request, in milliseconds.
     pub work_ms: f64,
 }
@@ -90,7 +89,7 @@ impl Scenario for ChainsScenario {
         }
     }
 
-    fn words(&self) -> Vec<(String, String)> {
+    fn describe(&self) -> Vec<(String, String)> {
         let hosts = format!(
             "{}, each with {} cores and up to {} concurrent requests ({} services × {} replicas)",
             self.services * self.replicas,
@@ -103,9 +102,9 @@ impl Scenario for ChainsScenario {
             "{} delay within a region, {}, {} bytes per message, latencies scaled by {}",
             self.link.within_region, self.link.rate, self.message, self.link.latency_factor
         );
-        let mut words = [
+        let mut rows = [
             ("duration", self.duration.to_string()),
-            ("requests", profile_in_words(&self.load)),
+            ("requests", describe_profile(&self.load)),
             ("hosts", hosts),
             ("processing time per service", self.work.to_string()),
             ("links", link),
@@ -114,28 +113,28 @@ impl Scenario for ChainsScenario {
         ]
         .map(|(name, value)| (name.to_owned(), value))
         .to_vec();
-        words.extend(
+        rows.extend(
             self.events
                 .iter()
-                .map(|(at, link)| (format!("at {at}"), link.words())),
+                .map(|(at, link)| (format!("at {at}"), link.describe())),
         );
         if !self.failures.is_empty() {
-            words.push((
+            rows.push((
                 "time until a failed host is avoided".to_owned(),
                 self.detection.to_string(),
             ));
         }
-        words.extend(
+        rows.extend(
             self.failures
                 .iter()
-                .map(|(at, failure)| (format!("at {at}"), failure.words())),
+                .map(|(at, failure)| (format!("at {at}"), failure.describe())),
         );
-        words
+        rows
     }
 
-    fn facts(&self) -> ReportParameters {
+    fn report_parameters(&self) -> ReportParameters {
         let work_ms = self.work.as_millis_f64() * self.services as f64;
-        ReportParameters::from_report(NAME, ChainsReportParameters { work_ms })
+        ReportParameters::new(NAME, ChainsReportParameters { work_ms })
     }
 
     /// Returns `true` for strategies with a real `solver`, whose computing time is measured by the
@@ -166,10 +165,9 @@ impl Scenario for ChainsScenario {
         }
     }
 
-    fn simulate(&self, trial: &Trial, clock: TrialClock) -> Result<SimulationResult, String> {
+    fn simulate(&self, trial: &Trial, clock: TrialClock) -> Result<SimulationResult, TrialError> {
         let policy = trial.strategy.policy.name;
-        let policy = chains::find(policy)
-            .ok_or_else(|| format!("`{policy}` is not a policy for service chains"))?;
+        let policy = chains::find(policy).ok_or(TrialError::UnknownPolicy(policy))?;
         simulate::simulate(self, policy, trial, clock)
     }
 

@@ -108,7 +108,7 @@ impl Failure {
         })
     }
 
-    pub(super) fn words(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         let part = match &self.part {
             FailedPart::Scheduler => "the central scheduler".to_owned(),
             FailedPart::Hosts { count: 1, .. } => "a random host".to_owned(),

@@ -7,7 +7,7 @@ use longhaul_experiment::result_table::LatencyCdfPoint;
 use longhaul_report::page::Block;
 use longhaul_report::plot::{Axis, LineChart, LinePoint, ThresholdLine};
 
-pub(crate) fn figures(facts: &ChainsReportParameters, input: &FigureInput) -> Vec<Block> {
+pub(crate) fn figures(parameters: &ChainsReportParameters, input: &FigureInput) -> Vec<Block> {
     let strategies = input.lines(|strategy| {
         let trial = input.shown_trial(0, strategy);
         let shares = trial.map_or_else(Vec::new, TrialTables::rows::<LatencyCdfPoint>);
@@ -20,14 +20,14 @@ pub(crate) fn figures(facts: &ChainsReportParameters, input: &FigureInput) -> Ve
         .iter()
         .flat_map(|line| &line.points)
         .map(|point| point.at.0)
-        .chain([facts.work_ms]);
+        .chain([parameters.work_ms]);
     let x = Axis::log("end-to-end latency (ms)", times);
     let y = Axis::percent("cumulative share of requests");
     let mut subtitle = input.shown_trial_subtitle(0);
     subtitle.push("completed requests only".to_owned());
     let picture = LineChart {
         bounds: vec![ThresholdLine::Upright(
-            facts.work_ms,
+            parameters.work_ms,
             "processing time only".to_owned(),
         )],
         ..picture(

@@ -8,10 +8,12 @@ use longhaul_core::units::{Moment, Span};
 use super::ChainsScenario;
 use longhaul_experiment::metric_validity::{MetricValidity, Requirement};
 use longhaul_experiment::result_table::{LatencyCdfPoint, ResultTable};
-use longhaul_experiment::trial_outcome::MetricUnit::{Count, Factor, Index, Milliseconds, Share};
+use longhaul_experiment::trial_outcome::MetricUnit::{
+    Index, Joules, Micrograms, Milliseconds, Share,
+};
 use longhaul_experiment::trial_outcome::{MetricSpec, TrialOutcome, percentile};
 
-pub static METRICS: [MetricSpec; 10] = [
+pub(crate) static METRICS: [MetricSpec; 10] = [
     Milliseconds.less("makespan", "mean end-to-end latency"),
     Milliseconds.less("p50", "median end-to-end latency"),
     Milliseconds.less("p95", "95th percentile end-to-end latency"),
@@ -19,8 +21,8 @@ pub static METRICS: [MetricSpec; 10] = [
     Share.less("unfinished", "requests that did not finish"),
     Share.less("schedulerLoad", "utilisation of the central scheduler"),
     Milliseconds.less("decision", "scheduling time per request, if measured"),
-    Factor.less("energy", "energy per request in joules"),
-    Count.less("emissions", "carbon dioxide per request in micrograms"),
+    Joules.less("energy", "energy per request"),
+    Micrograms.less("emissions", "carbon dioxide per request"),
     Index.more("jain", "Jain's index of the replicas' request counts"),
 ];
 

@@ -14,9 +14,9 @@ mod scheduler_inputs;
 mod simulate;
 
 pub use build_scenario::MAX_HOSTS;
-pub use experiment_kind::ChainsReportParameters;
+pub(crate) use experiment_kind::ChainsReportParameters;
 pub(crate) use experiment_kind::KIND;
-pub use metrics::METRICS;
+pub(crate) use metrics::METRICS;
 
 use longhaul_core::units::{Moment, Rate, Span};
 use longhaul_dataplane::workload::RateProfile;

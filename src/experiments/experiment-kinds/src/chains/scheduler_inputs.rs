@@ -9,7 +9,7 @@ use longhaul_policies::chains::{
 use super::ChainsScenario;
 use super::replica_host::ReplicaHost;
 use longhaul_core::units::{Moment, Span};
-use longhaul_experiment::kind_traits::TrialClock;
+use longhaul_experiment::kind_traits::{TrialClock, TrialError};
 
 /// Number of times that the solver is timed. The fastest run is used.
 const SOLVER_RUNS: usize = 3;
@@ -207,7 +207,7 @@ pub(super) fn decision_time(
     delays: &[Vec<Span>],
     solver: Solver,
     clock: TrialClock,
-) -> Result<Option<Span>, String> {
+) -> Result<Option<Span>, TrialError> {
     let solve = match solver {
         Solver::Assumed => return Ok(None),
         Solver::Labels => label_setting::solve,
@@ -236,10 +236,7 @@ pub(super) fn decision_time(
         let found = solve(&chain);
         let took = clock().elapsed.saturating_sub(begun);
         if found.is_none() {
-            return Err(format!(
-                "the solver finds no route within {}; raise `chains.within`",
-                plan.within
-            ));
+            return Err(TrialError::NoRoute(plan.within));
         }
         fastest = Some(fastest.map_or(took, |fastest| fastest.min(took)));
     }

@@ -19,7 +19,7 @@ use super::replica_host::{HostEvent as AtHost, ReplicaHost};
 use super::scheduler_inputs::{
     ExpectedArrivals, LoadEstimates, ReplicaCosts, choice_time, decision_time, emission,
 };
-use longhaul_experiment::kind_traits::{SimulationResult, Trial, TrialClock};
+use longhaul_experiment::kind_traits::{SimulationResult, Trial, TrialClock, TrialError};
 
 /// A simulation event. Requests are identified by their slot (index) in the request table.
 #[derive(Debug, Clone, Copy)]
@@ -98,7 +98,7 @@ pub(super) fn simulate(
     policy: &Policy,
     trial: &Trial,
     clock: TrialClock,
-) -> Result<SimulationResult, String> {
+) -> Result<SimulationResult, TrialError> {
     let parameters = &trial.strategy.parameters;
     let network = network(plan, trial);
     let delays = delays(&network);

@@ -96,7 +96,11 @@ fn solver_without_a_route_fails_the_trial() {
         let scenario = &trial.point.scenario;
         let result = scenario.simulate(&trial, &TrialClockReading::default);
         let is_measured = result.map(|result| result.outcome.clocked.contains_key("decision"));
-        assert_eq!(is_measured, expected, "{within}");
+        assert_eq!(
+            is_measured.map_err(|error| error.to_string()),
+            expected,
+            "{within}"
+        );
     }
 }
 
@@ -254,5 +258,21 @@ fn failures_without_an_effect_are_refused() {
             .unwrap_err()
             .to_string();
         assert!(message.contains(expected), "{message}");
+    }
+}
+
+#[test]
+fn stored_run_has_the_metrics_of_a_new_one() {
+    let run = longhaul_harness::fixtures::folder("0.2.0").join("chains");
+    let (_, description) = longhaul_experiment::run::RunDirectory::existing(&run).unwrap();
+    for (name, unit) in [("energy", "J"), ("emissions", "µg")] {
+        let mut stored = description.metrics.iter();
+        let stored = stored.find(|metric| metric.name == name).unwrap();
+        let new = super::METRICS
+            .iter()
+            .find(|metric| metric.name == name)
+            .unwrap();
+        assert_eq!((stored.what.as_str(), stored.unit), (&*new.what, new.unit));
+        assert_eq!(stored.unit.name(), unit);
     }
 }

@@ -10,23 +10,23 @@ use super::manager_group::{LogEntry, LogEvent};
 use longhaul_experiment::result_table::{FixedDecimals, ResultTable, TableRow};
 use longhaul_experiment::trial_outcome::TrialOutcome;
 
-/// Log entries that are caused by the plan's timeline.
-const PLANNED: [LogEvent; 4] = [
-    LogEvent::Failed,
-    LogEvent::Started,
-    LogEvent::Cut,
-    LogEvent::Rejoined,
-];
-
-/// Suffix of the text that describes a leader change.
-// Released text: saved trials hold a decision only as its description.
-const LEADS: &str = " leads";
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum DecisionKind {
+    Leader,
+    #[default]
+    Migration,
+    Rejection,
+    /// An action of the plan's timeline on a manager.
+    Timeline,
+}
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct ManagerDecision {
     #[serde(with = "FixedDecimals::<3>")]
     at_s: f64,
     event: String,
+    kind: DecisionKind,
 }
 
 impl TableRow for ManagerDecision {
@@ -55,30 +55,38 @@ pub(super) fn decisions(
     log: &[LogEntry],
     migrations: &[(Moment, Migration)],
 ) -> Vec<ManagerDecision> {
-    let mut all: Vec<(Moment, String)> = Vec::new();
+    let mut all: Vec<(Moment, DecisionKind, String)> = Vec::new();
     for entry in log {
-        let event = match entry.what {
-            _ if entry.leads() => format!("{}{LEADS}", domains.names[entry.by].as_str()),
+        let manager = &domains.names[entry.by];
+        let (kind, event) = match entry.what {
+            _ if entry.leads() => (DecisionKind::Leader, format!("{manager} leads")),
             LogEvent::Reported(ManagerEvent::Rejected(migration)) => {
-                format!("not: {}", describe_move(domains, &migration))
+                let text = describe_move(domains, &migration);
+                (DecisionKind::Rejection, format!("not: {text}"))
             }
             LogEvent::Reported(_) => continue,
             // The initial starts have no meaningful order.
             LogEvent::Started if entry.at == Moment::START || !has_failed(log, entry) => continue,
-            done => format!("{} {}", domains.names[entry.by].as_str(), done.words()),
+            action => (
+                DecisionKind::Timeline,
+                format!("{manager} {}", action.describe()),
+            ),
         };
-        all.push((entry.at, event));
+        all.push((entry.at, kind, event));
     }
-    all.extend(
-        migrations
-            .iter()
-            .map(|(at, migration)| (*at, describe_move(domains, migration))),
-    );
-    all.sort_by_key(|(at, _)| *at);
+    for (at, migration) in migrations {
+        all.push((
+            *at,
+            DecisionKind::Migration,
+            describe_move(domains, migration),
+        ));
+    }
+    all.sort_by_key(|(at, ..)| *at);
     all.into_iter()
-        .map(|(at, event)| ManagerDecision {
+        .map(|(at, kind, event)| ManagerDecision {
             at_s: at.as_secs_f64(),
             event,
+            kind,
         })
         .collect()
 }
@@ -153,7 +161,8 @@ fn reason(lab: &[ManagerDecision], simulated: &[ManagerDecision], index: usize) 
             "timing: the lab or the simulation ended before the other made this decision at {last:.3} s"
         );
     };
-    if in_lab.event.ends_with(LEADS) && in_simulation.event.ends_with(LEADS) {
+    let kinds = [in_lab.kind, in_simulation.kind];
+    if kinds == [DecisionKind::Leader; 2] {
         return "timing: a different manager's election timeout expired first".to_owned();
     }
     let off = lab[..index]
@@ -168,9 +177,7 @@ fn reason(lab: &[ManagerDecision], simulated: &[ManagerDecision], index: usize) 
         .find(|decision| decision.event == in_lab.event);
     let apart = match later {
         Some(later) => later.at_s - in_simulation.at_s,
-        None if is_planned(in_lab) || is_planned(in_simulation) => {
-            (in_lab.at_s - in_simulation.at_s).abs()
-        }
+        None if kinds.contains(&DecisionKind::Timeline) => (in_lab.at_s - in_simulation.at_s).abs(),
         None => return "unknown".to_owned(),
     };
     // The two decisions may each be off by `off`, in opposite directions.
@@ -183,22 +190,18 @@ fn reason(lab: &[ManagerDecision], simulated: &[ManagerDecision], index: usize) 
     )
 }
 
-fn is_planned(decision: &ManagerDecision) -> bool {
-    PLANNED
-        .iter()
-        .any(|what| decision.event.ends_with(what.words()))
-}
-
 #[cfg(test)]
 mod tests {
+    use super::DecisionKind::{Leader, Migration, Timeline};
     use super::*;
 
-    type Plan<'a> = &'a [(f64, &'a str)];
+    type Plan<'a> = &'a [(f64, DecisionKind, &'a str)];
 
     fn why(lab: Plan, simulated: Plan) -> (usize, String) {
         let [lab, simulated] = [lab, simulated].map(|decisions| {
-            let rows = decisions.iter().map(|(at_s, event)| ManagerDecision {
+            let rows = decisions.iter().map(|(at_s, kind, event)| ManagerDecision {
                 at_s: *at_s,
+                kind: *kind,
                 event: (*event).to_owned(),
             });
             TrialOutcome::new([], vec![ResultTable::from_rows(rows)])
@@ -211,26 +214,36 @@ mod tests {
     #[test]
     fn differing_decisions_are_attributed_to_timing() {
         let plan = [
-            (1.0, "x leads"),
-            (3.0, "a moves"),
-            (3.01, "b moves"),
-            (9.0, "c moves"),
+            (1.0, Leader, "x leads"),
+            (3.0, Migration, "a moves"),
+            (3.01, Migration, "b moves"),
+            (9.0, Migration, "c moves"),
         ];
         assert_eq!(why(&plan, &plan), (4, String::new()));
-        let lead = (1.02, "x leads");
-        let swapped = [lead, (3.0, "b moves"), (3.01, "a moves"), plan[3]];
+        let lead = (1.02, Leader, "x leads");
+        let swapped = [
+            lead,
+            (3.0, Migration, "b moves"),
+            (3.01, Migration, "a moves"),
+            plan[3],
+        ];
         for (lab, expected) in [
             (
                 &swapped[..],
                 "timing: the two decisions are 10 ms apart, and the lab deviates from the simulation by up to 20 ms",
             ),
-            (&[lead, (3.0, "c moves")], "unknown"),
+            (&[lead, (3.0, Migration, "c moves")], "unknown"),
             (
-                &[(1.2, "x leads"), (3.0, "y is killed")],
+                &[(1.2, Leader, "x leads"), (3.0, Timeline, "y is killed")],
                 "timing: the two decisions are 0 ms apart",
             ),
-            (&[(1.2, "x leads"), (5.0, "y is killed")], "unknown"),
-            (&[(1.0, "y leads")], "timing: a different manager"),
+            (
+                &[(1.2, Leader, "x leads"), (5.0, Timeline, "y is killed")],
+                "unknown",
+            ),
+            // A name that resembles another kind of decision does not make one.
+            (&[(1.0, Migration, "a moves to who leads")], "unknown"),
+            (&[(1.0, Leader, "y leads")], "timing: a different manager"),
             (&plan[..3], "timing: the lab or the simulation ended before"),
         ] {
             let reason = why(lab, &plan).1;

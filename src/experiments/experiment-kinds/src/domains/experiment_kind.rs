@@ -7,11 +7,11 @@ use serde_json::Value;
 
 use super::build_scenario::managing;
 use super::metrics::METRICS;
-use super::{DomainsScenario, NAME, POLICIES, decision_order, simulate};
+use super::{DomainsScenario, NAME, POLICIES, TimelineEvent, decision_order, simulate};
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::kind_traits::{
     ExperimentKind, RealProcessScenario, ReportParameters, Scenario, SimulationResult, Trial,
-    TrialClock,
+    TrialClock, TrialError,
 };
 use longhaul_experiment::plan::{PlanBuildError, PolicyDescriptor, ScenarioInput};
 use longhaul_experiment::trial_outcome::{MetricSpec, TrialOutcome};
@@ -46,8 +46,8 @@ impl ExperimentKind for DomainsKind {
         Ok(Arc::new(managing(input)?))
     }
 
-    fn facts(&self, written: Value) -> serde_json::Result<ReportParameters> {
-        ReportParameters::read::<DomainsReportParameters>(NAME, written)
+    fn read_report_parameters(&self, stored: Value) -> serde_json::Result<ReportParameters> {
+        ReportParameters::read::<DomainsReportParameters>(NAME, stored)
     }
 }
 
@@ -56,31 +56,35 @@ impl Scenario for DomainsScenario {
         super::metrics(!self.limits.is_empty())
     }
 
-    fn words(&self) -> Vec<(String, String)> {
-        self.in_words().0
+    fn describe(&self) -> Vec<(String, String)> {
+        self.description().0
     }
 
-    fn facts(&self) -> ReportParameters {
-        let facts = DomainsReportParameters {
+    fn report_parameters(&self) -> ReportParameters {
+        let parameters = DomainsReportParameters {
             duration: self.duration,
             events: self
                 .events
                 .iter()
-                .map(|(at, change)| (*at, change.words()))
+                .map(|(at, change)| (*at, change.describe()))
                 .collect(),
+            has_restarts: self
+                .events
+                .iter()
+                .any(|(_, event)| matches!(event, TimelineEvent::Restart(_))),
         };
-        ReportParameters::from_report(NAME, facts)
+        ReportParameters::new(NAME, parameters)
     }
 
-    fn simulate(&self, trial: &Trial, _: TrialClock) -> Result<SimulationResult, String> {
-        simulate::simulate(self, trial).map_err(|error| error.to_string())
+    fn simulate(&self, trial: &Trial, _: TrialClock) -> Result<SimulationResult, TrialError> {
+        simulate::simulate(self, trial).map_err(|error| TrialError::Start(error.into()))
     }
 
     fn compare(&self, lab: &mut TrialOutcome, simulated: &TrialOutcome) {
         lab.tables.push(decision_order::beside(lab, simulated));
     }
 
-    fn live(&self) -> Option<&dyn RealProcessScenario> {
+    fn real_processes(&self) -> Option<&dyn RealProcessScenario> {
         Some(self)
     }
 }
@@ -91,4 +95,5 @@ impl Scenario for DomainsScenario {
 pub(super) struct DomainsReportParameters {
     pub(super) duration: Span,
     pub(super) events: Vec<(Moment, String)>,
+    pub(super) has_restarts: bool,
 }

@@ -4,14 +4,13 @@ use super::decision_order::DecisionPairRow;
 use super::experiment_kind::DomainsReportParameters;
 use super::metrics::{CrossDomainAffinityRow, LogRow, validity};
 use super::placement_figure;
-use super::scenario_description::RESTARTS;
 use crate::strategy_curves::StrategyCurves;
 use longhaul_experiment::kind_traits::{
     FigureInput, KindReportSections, PointDescription, TrialRecord, TrialTables,
 };
 use longhaul_experiment::metric_validity::{MetricValidity, Occasions};
 use longhaul_experiment::report::{figure, picture, table, tops};
-use longhaul_report::page::{Block, Cell, DiagramFigure};
+use longhaul_report::page::{Block, Cell, PageFigure};
 use longhaul_report::plot::Axis;
 
 const POINTS: u32 = 240;
@@ -33,17 +32,12 @@ impl KindReportSections for DomainsReportParameters {
         blocks
     }
 
-    fn diagram(&self, point: &PointDescription, trials: &[TrialTables]) -> Option<DiagramFigure> {
+    fn diagram(&self, point: &PointDescription, trials: &[TrialTables]) -> Option<PageFigure> {
         placement_figure::figure(point, trials)
     }
 
     fn validity(&self, metric: &str) -> MetricValidity {
-        // Released text: saved runs hold an event only as its description.
-        let has_restarts = self
-            .events
-            .iter()
-            .any(|(_, event)| event.ends_with(RESTARTS));
-        validity(metric, has_restarts)
+        validity(metric, self.has_restarts)
     }
 
     fn occasions(&self, metric: &str) -> Option<Occasions> {
@@ -76,8 +70,8 @@ impl KindReportSections for DomainsReportParameters {
     }
 }
 
-fn cut_over_time(facts: &DomainsReportParameters, input: &FigureInput) -> Block {
-    let end = facts.duration.as_secs_f64();
+fn cut_over_time(parameters: &DomainsReportParameters, input: &FigureInput) -> Block {
+    let end = parameters.duration.as_secs_f64();
     let moments: Vec<f64> = (0..=POINTS)
         .map(|number| end * f64::from(number) / f64::from(POINTS))
         .collect();
@@ -95,7 +89,7 @@ fn cut_over_time(facts: &DomainsReportParameters, input: &FigureInput) -> Block 
     let y = Axis::from_zero(what, tops(&strategies), false);
     let title = "Affinity between domains, over time";
     let mut picture = picture(title, curves.subtitle().to_vec(), (x, y), strategies);
-    picture.events = input.event_marks(&facts.events);
+    picture.events = input.event_marks(&parameters.events);
     let caption = "Affinity between services of different domains. Migrations should lower it.";
     figure("cut", caption.to_owned(), picture)
 }

@@ -58,7 +58,7 @@ pub(super) enum LogEvent {
 
 impl LogEvent {
     /// Describes the entry in a phrase.
-    pub(super) fn words(self) -> &'static str {
+    pub(super) fn describe(self) -> &'static str {
         match self {
             Self::Reported(_) => "reports an event",
             Self::Failed => "is killed",

@@ -145,7 +145,7 @@ pub(super) fn outcome(
         manager: domains.names[entry.by].clone(),
         event: match entry.what {
             LogEvent::Reported(event) => describe(&domains, event),
-            done => done.words().to_owned(),
+            done => done.describe().to_owned(),
         },
     });
     let tables = vec![

@@ -9,8 +9,8 @@ use longhaul_consensus::{DomainModel, ServiceLocations};
 use longhaul_experiment::kind_traits::{PointDescription, TrialTables};
 use longhaul_experiment::plural::counted;
 use longhaul_experiment::result_table::{ResultTable, TableRow};
-use longhaul_report::page::DiagramFigure;
-use longhaul_report::plot::{Diagram, DomainMap};
+use longhaul_report::page::PageFigure;
+use longhaul_report::plot::{DomainMap, Picture};
 
 /// Number of services beyond which the figure would be too large to read.
 const MAX_SERVICES: usize = 100;
@@ -41,7 +41,7 @@ pub(super) fn placement_table(domains: &DomainModel, after: &ServiceLocations) -
 
 /// Draws the placements on the first topology. Returns `None` for a large application, and for
 /// stored runs without the table.
-pub(super) fn figure(point: &PointDescription, trials: &[TrialTables]) -> Option<DiagramFigure> {
+pub(super) fn figure(point: &PointDescription, trials: &[TrialTables]) -> Option<PageFigure> {
     let trials: Vec<(&TrialTables, Vec<PlacementRow>)> = trials
         .iter()
         .filter(|trial| trial.record.topology == 0)
@@ -95,13 +95,12 @@ pub(super) fn figure(point: &PointDescription, trials: &[TrialTables]) -> Option
             .collect(),
         placements,
     };
-    Some(DiagramFigure {
-        section: "Results",
+    Some(PageFigure {
         name: "placement".to_owned(),
         caption: "The initial placement and each strategy's most frequent final ones, with the \
             affinity between domains. Only trials with this initial affinity count."
             .to_owned(),
-        diagram: Diagram::Domains(map),
+        picture: Picture::Domains(map),
     })
 }
 

@@ -3,11 +3,8 @@
 use super::{ApplicationSource, DomainsScenario, ManagerSelector, TimelineEvent};
 use longhaul_experiment::kind_traits::ScenarioDescription;
 
-/// The end of the description of a restart.
-pub(super) const RESTARTS: &str = "starts again";
-
 impl DomainsScenario {
-    pub(super) fn in_words(&self) -> ScenarioDescription {
+    pub(super) fn description(&self) -> ScenarioDescription {
         let application = match &self.application {
             ApplicationSource::File { name, domains } => {
                 let services = domains.first().map_or(0, |domains| domains.services.len());
@@ -31,30 +28,33 @@ impl DomainsScenario {
             description.add("limits of the domains", limits);
         }
         for (at, change) in &self.events {
-            description.add(&format!("at {at}"), change.words());
+            description.add(&format!("at {at}"), change.describe());
         }
         description
     }
 }
 
 impl TimelineEvent {
-    pub(super) fn words(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         match self {
-            Self::Fail(selector) => format!("{} fails", selector.words("the leader")),
+            Self::Fail(selector) => format!("{} fails", selector.describe("the leader")),
             Self::Restart(selector) => {
-                format!("{} {RESTARTS}", selector.words("the failed manager"))
+                format!("{} starts again", selector.describe("the failed manager"))
             }
-            Self::Cut(selector) => format!("{} is cut off", selector.words("the leader")),
+            Self::Cut(selector) => format!("{} is cut off", selector.describe("the leader")),
             Self::Rejoin(selector) => {
-                format!("{} is back", selector.words("the manager that was cut off"))
+                format!(
+                    "{} is back",
+                    selector.describe("the manager that was cut off")
+                )
             }
-            Self::Link(link) => link.words(),
+            Self::Link(link) => link.describe(),
         }
     }
 }
 
 impl ManagerSelector {
-    fn words(&self, leader: &str) -> String {
+    fn describe(&self, leader: &str) -> String {
         match self {
             Self::Leader => leader.to_owned(),
             Self::Node(name) => name.to_string(),

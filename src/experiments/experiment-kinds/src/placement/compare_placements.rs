@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use longhaul_experiment::kind_traits::TrialRecord;
 
 /// Adds the metrics `ratio` and `missed` to all trials with a feasible placement.
-pub fn compare(records: &mut [TrialRecord]) {
+pub(crate) fn compare(records: &mut [TrialRecord]) {
     let mut known: BTreeMap<u64, f64> = BTreeMap::new();
     for (problem, cost) in records.iter().filter_map(feasible) {
         let best = known.entry(problem).or_insert(cost);

@@ -8,12 +8,11 @@ use serde_json::Value;
 use super::build_scenario::placing;
 use super::metrics::{PROCESSOR_TIME, validity};
 use super::plan_schema::PlacementDocument;
-use super::scenario_description::words;
-use super::solve::{solve, solve_with};
+use super::scenario_description::describe;
+use super::solve::solve;
 use super::{
     ALIKE_METRICS, InitialPlacement, METRICS, PlacementScenario, ServiceSource, compare, figures,
 };
-use crate::drawn_order::TrialOrder;
 use longhaul_core::yaml::Located;
 use longhaul_experiment::kind_traits::{
     ExperimentKind, FigureInput, KindReportSections, ReportParameters, Scenario, SimulationResult,
@@ -27,7 +26,7 @@ use longhaul_experiment::trial_outcome::MetricSpec;
 use longhaul_external_policies::PolicyConnection;
 use longhaul_external_policies::common_messages::parameters;
 use longhaul_external_policies::placement_protocol::ProgramPlacer;
-use longhaul_policies::placement;
+use longhaul_policies::placement::{self, Setting};
 use longhaul_report::page::Block;
 
 /// Name of this kind's section in a plan.
@@ -88,16 +87,15 @@ impl ExperimentKind for PlacementKind {
         Ok(Arc::new(scenario))
     }
 
-    fn facts(&self, written: Value) -> serde_json::Result<ReportParameters> {
-        let facts: PlacementReportParameters = longhaul_core::json::from_value(written)?;
-        Ok(ReportParameters::from_report(NAME, facts))
+    fn read_report_parameters(&self, stored: Value) -> serde_json::Result<ReportParameters> {
+        ReportParameters::read::<PlacementReportParameters>(NAME, stored)
     }
 }
 
 /// Scenario parameters that the placement figures need.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct PlacementReportParameters {
+pub(crate) struct PlacementReportParameters {
     /// True if all services are identical members of one group, like the pods of the network-aware
     /// scheduler study.
     pub alike: bool,
@@ -115,26 +113,33 @@ impl Scenario for PlacementScenario {
         }
     }
 
-    fn words(&self) -> Vec<(String, String)> {
-        words(self)
+    fn describe(&self) -> Vec<(String, String)> {
+        describe(self)
     }
 
-    fn facts(&self) -> ReportParameters {
+    fn report_parameters(&self) -> ReportParameters {
         let services = match &self.services {
             ServiceSource::Graph { graph, .. } => vec![graph.services.len()],
             ServiceSource::Generated(generated) => vec![generated.services],
             ServiceSource::Alike { counts, .. } => counts.clone(),
         };
-        let facts = PlacementReportParameters {
+        let parameters = PlacementReportParameters {
             alike: self.is_alike(),
             services,
             timed: self.time.is_some(),
         };
-        ReportParameters::from_report(NAME, facts)
+        ReportParameters::new(NAME, parameters)
     }
 
-    fn simulate(&self, trial: &Trial, clock: TrialClock) -> Result<SimulationResult, String> {
-        self.solve_by_policy(trial, TrialOrder::new(trial), clock)
+    fn simulate(&self, trial: &Trial, clock: TrialClock) -> Result<SimulationResult, TrialError> {
+        let name = trial.strategy.policy.name;
+        let policy = placement::find(name).ok_or(TrialError::UnknownPolicy(name))?;
+        let setting = Setting {
+            parameters: trial.strategy.parameters.clone(),
+            stream: trial.streams.stream("policy", 0),
+        };
+        let outcome = solve(self, trial, clock, &mut *placement::build(policy, setting))?;
+        Ok(SimulationResult { outcome, events: 0 })
     }
 
     fn simulate_program(
@@ -143,7 +148,7 @@ impl Scenario for PlacementScenario {
         clock: TrialClock,
         connection: &mut dyn PolicyConnection,
     ) -> Option<Result<SimulationResult, TrialError>> {
-        Some(self.solve_by_program(trial, TrialOrder::new(trial), clock, connection))
+        Some(self.solve_by_program(trial, clock, connection))
     }
 
     fn is_timed(&self, _: &Strategy) -> bool {
@@ -152,32 +157,17 @@ impl Scenario for PlacementScenario {
 }
 
 impl PlacementScenario {
-    fn solve_by_policy(
-        &self,
-        trial: &Trial,
-        order: TrialOrder,
-        clock: TrialClock,
-    ) -> Result<SimulationResult, String> {
-        let policy = trial.strategy.policy.name;
-        let policy = placement::find(policy)
-            .ok_or_else(|| format!("`{policy}` is not a placement policy"))?;
-        let outcome =
-            solve(self, policy, trial, order, clock).map_err(|error| error.to_string())?;
-        Ok(SimulationResult { outcome, events: 0 })
-    }
-
     /// Runs a trial in which an external program places the services. Overloaded nodes are counted
     /// in the same way as for built-in policies.
     fn solve_by_program(
         &self,
         trial: &Trial,
-        order: TrialOrder,
         clock: TrialClock,
         connection: &mut dyn PolicyConnection,
     ) -> Result<SimulationResult, TrialError> {
         let parameters = parameters(&trial.strategy.free);
         let mut placer = ProgramPlacer::start(connection, &parameters, program_seed(trial), false)?;
-        let mut outcome = solve_with(self, trial, order, clock, &mut placer)?;
+        let mut outcome = solve(self, trial, clock, &mut placer)?;
         // The clock counts only longhaul's own process.
         outcome
             .clocked

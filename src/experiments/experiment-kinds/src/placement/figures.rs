@@ -15,13 +15,13 @@ use longhaul_report::plot::{Axis, BoxPlot, BoxSeries, LineChart};
 /// Maximum number of dots per box in a box plot. Larger samples are reduced to quantiles.
 const MAX_DOTS: usize = 200;
 
-pub(crate) fn figures(facts: &PlacementReportParameters, input: &FigureInput) -> Vec<Block> {
+pub(crate) fn figures(parameters: &PlacementReportParameters, input: &FigureInput) -> Vec<Block> {
     let topologies = &input.point.topologies;
-    if !facts.alike {
+    if !parameters.alike {
         let mut blocks = vec![quality(input)];
         blocks.extend(anytime(input));
         blocks.extend(blocks_by_topology(
-            facts,
+            parameters,
             input,
             &["ratio", "missed", "time"],
         ));
@@ -31,10 +31,10 @@ pub(crate) fn figures(facts: &PlacementReportParameters, input: &FigureInput) ->
     let mut blocks = Vec::new();
     if topologies.len() > 1 {
         blocks.push(Block::Heading("All topologies".to_owned()));
-        blocks.extend(blocks_by_topology(facts, input, &["time", "latency"]));
+        blocks.extend(blocks_by_topology(parameters, input, &["time", "latency"]));
     }
     for (number, topology) in topologies.iter().enumerate() {
-        let pictures = group(facts, input, number);
+        let pictures = group(parameters, input, number);
         let title = topology.name.clone();
         if number + 1 == topologies.len() {
             // Only the last, largest topology is shown expanded.
@@ -49,14 +49,14 @@ pub(crate) fn figures(facts: &PlacementReportParameters, input: &FigureInput) ->
 
 /// Returns a plot of each metric by topology, or nothing if there is only one topology.
 fn blocks_by_topology(
-    facts: &PlacementReportParameters,
+    parameters: &PlacementReportParameters,
     input: &FigureInput,
     metrics: &[&str],
 ) -> Vec<Block> {
     metrics
         .iter()
         .filter(|_| input.point.topologies.len() > 1)
-        .map(|metric| by_topology(facts, input, metric))
+        .map(|metric| by_topology(parameters, input, metric))
         .collect()
 }
 
@@ -71,7 +71,7 @@ fn quality(input: &FigureInput) -> Block {
             let mut curve = TrialCurve::default();
             let is_valid = input.flaw(strategy, "ratio", None).is_none();
             curve.push(time.mean.max(1e-4), &ratios, is_valid);
-            strategies.extend(curve.into_lines(name, strategy));
+            strategies.extend(curve.into_lines(name, strategy, None));
             trials = ratios.trials().max(trials);
         }
     }
@@ -116,13 +116,14 @@ fn ratio_axis(title: &str, reached: Vec<f64>) -> Axis {
 }
 
 /// Plots a metric over the topologies, in plan order.
-fn by_topology(facts: &PlacementReportParameters, input: &FigureInput, metric: &str) -> Block {
-    let what = match metric {
-        "time" => "time to place all services (ms)",
-        "latency" => "mean delay between services of the group (ms)",
-        "ratio" => "cost as a multiple of the best known",
-        _ => "share of possible cost savings missed",
+fn by_topology(parameters: &PlacementReportParameters, input: &FigureInput, metric: &str) -> Block {
+    let (what, unit) = match metric {
+        "time" => ("time to place all services", " (ms)"),
+        "latency" => ("mean delay between services of the group", " (ms)"),
+        "ratio" => ("cost as a multiple of the best known", ""),
+        _ => ("share of possible cost savings missed", ""),
     };
+    let axis_title = format!("{what}{unit}");
     let topologies = &input.point.topologies;
     let mut strategies = Vec::new();
     let mut trials = 0;
@@ -135,23 +136,23 @@ fn by_topology(facts: &PlacementReportParameters, input: &FigureInput, metric: &
             curve.push(topology as f64, &values, is_valid);
             trials = values.trials().max(trials);
         }
-        strategies.extend(curve.into_lines(name, strategy));
+        strategies.extend(curve.into_lines(name, strategy, None));
     }
     let names = topologies.iter().enumerate().map(|(number, topology)| {
         let name = topology.name.clone();
-        match facts.services.get(number) {
-            Some(count) if facts.alike => format!("{name}, {count} pods"),
+        match parameters.services.get(number) {
+            Some(count) if parameters.alike => format!("{name}, {count} pods"),
             _ => name,
         }
     });
     let x = Axis::steps("topology", names.collect());
     let reached = heights(&strategies);
     let y = if metric == "missed" {
-        Axis::from_zero(what, reached, true)
+        Axis::from_zero(&axis_title, reached, true)
     } else {
-        wide_axis(what, reached)
+        wide_axis(&axis_title, reached)
     };
-    let title = format!("{}, by topology", capital(what.trim_end_matches(" (ms)")));
+    let title = format!("{}, by topology", capital(what));
     let subtitle = vec![
         "line: mean of the repetitions".to_owned(),
         trial_marks(trials),
@@ -162,15 +163,19 @@ fn by_topology(facts: &PlacementReportParameters, input: &FigureInput, metric: &
     };
     let caption = format!(
         "{} on each topology: the repetitions and their mean.",
-        capital(what)
+        capital(&axis_title)
     );
     figure(&format!("{metric}-by-topology"), caption, picture)
 }
 
 /// Returns the plots for identical pods: pods per region, and the equivalents of figures 4 to 6 of
 /// the network-aware scheduler study.
-fn group(facts: &PlacementReportParameters, input: &FigureInput, topology: usize) -> Vec<Block> {
-    let pods = facts.services.get(topology).copied().unwrap_or(0);
+fn group(
+    parameters: &PlacementReportParameters,
+    input: &FigureInput,
+    topology: usize,
+) -> Vec<Block> {
+    let pods = parameters.services.get(topology).copied().unwrap_or(0);
     let cpu = figure_name(topology, "cpu-allocation");
     let memory = figure_name(topology, "memory-allocation");
     vec![

@@ -19,7 +19,7 @@ use super::PlacementScenario;
 use crate::drawn_order::OrderedProblem;
 
 /// Metrics of trials whose services have traffic.
-pub static METRICS: [MetricSpec; 10] = [
+pub(crate) static METRICS: [MetricSpec; 10] = [
     KilobyteMilliseconds.less("cost", "traffic cost"),
     Factor.less("ratio", "cost as a multiple of the best known"),
     Share.less("missed", "share of possible cost savings missed"),
@@ -33,7 +33,7 @@ pub static METRICS: [MetricSpec; 10] = [
 ];
 
 /// Metrics of trials with a group of identical services.
-pub static ALIKE_METRICS: [MetricSpec; 9] = [
+pub(crate) static ALIKE_METRICS: [MetricSpec; 9] = [
     TIME,
     PROCESSOR_TIME,
     Milliseconds.less("latency", "mean delay between services of the group"),

@@ -17,13 +17,13 @@ mod region_figures;
 mod scenario_description;
 mod solve;
 
-pub use crate::node_capacities::NodeCapacities;
-pub use compare_placements::compare;
-pub use experiment_kind::PlacementReportParameters;
+pub(crate) use crate::node_capacities::NodeCapacities;
+pub(crate) use compare_placements::compare;
+pub(crate) use experiment_kind::PlacementReportParameters;
 pub(crate) use experiment_kind::{KIND, program_seed};
-pub use longhaul_application::{GraphError, GraphService, ServiceGraph};
-pub use metrics::{ALIKE_METRICS, METRICS};
-pub use random_graph::RandomGraphSettings;
+pub use longhaul_application::ServiceGraph;
+pub(crate) use metrics::{ALIKE_METRICS, METRICS};
+pub(crate) use random_graph::RandomGraphSettings;
 
 use longhaul_core::units::{Delay, Span};
 use longhaul_policies::placement::problem::Weights;

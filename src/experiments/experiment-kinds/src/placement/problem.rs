@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use crate::drawn_order::TrialOrder;
 use crate::node_capacities::{self, NodeCapacities, resources};
+use longhaul_application::GraphService;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Delay;
 use longhaul_experiment::kind_traits::Trial;
@@ -12,9 +13,7 @@ use longhaul_policies::placement::{Cost, Objective, Overload, Problem, ProblemEr
 use longhaul_sim::RandomStreams;
 
 use super::random_graph::below;
-use super::{
-    Capacity, GraphService, InitialPlacement, PlacementScenario, ServiceGraph, ServiceSource,
-};
+use super::{Capacity, InitialPlacement, PlacementScenario, ServiceGraph, ServiceSource};
 
 /// Builds the problem that `trial` solves.
 pub(super) fn problem(

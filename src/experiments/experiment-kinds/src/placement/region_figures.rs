@@ -63,6 +63,7 @@ fn bar(category: usize, rows: Option<&[UsedRegionRow]>, region: &str) -> Bar {
     Bar {
         category,
         value,
+        is_valid: true,
         interval: None,
         dots: Vec::new(),
         text: String::new(),

@@ -3,9 +3,9 @@
 use super::{Capacity, InitialPlacement, PlacementScenario, ServiceSource};
 use longhaul_core::units::Delay;
 
-pub(super) fn words(scenario: &PlacementScenario) -> Vec<(String, String)> {
+pub(super) fn describe(scenario: &PlacementScenario) -> Vec<(String, String)> {
     let capacity = match &scenario.capacity {
-        Capacity::Fixed(capacities) => capacities.in_words(),
+        Capacity::Fixed(capacities) => capacities.description(),
         Capacity::Slack(slack) => {
             let capacity = format!(
                 "{slack} times the services' total resource requests, divided by the number of nodes"
@@ -24,34 +24,34 @@ pub(super) fn words(scenario: &PlacementScenario) -> Vec<(String, String)> {
         "requests × {}, responses × {}",
         weights.request, weights.response
     );
-    let mut words = vec![
+    let mut rows = vec![
         ("initial placement", start.to_owned()),
         ("traffic weights", traffic),
     ];
     if scenario.round_trips {
-        words.push((
+        rows.push((
             "delay used for each direction",
             "round-trip time".to_owned(),
         ));
     }
     if scenario.same_node > Delay::ZERO {
-        words.push(("delay within a node", scenario.same_node.to_string()));
+        rows.push(("delay within a node", scenario.same_node.to_string()));
     }
     if let Some(time) = scenario.time {
-        words.push(("time limit per placement", time.to_string()));
+        rows.push(("time limit per placement", time.to_string()));
     }
     let overload = match scenario.overload_price {
         Some(price) => format!("{price} KB·ms per core or GiB over capacity"),
         None => "forbidden".to_owned(),
     };
-    words.push(("overload", overload));
-    let words = words
+    rows.push(("overload", overload));
+    let rows = rows
         .into_iter()
         .map(|(name, value)| (name.to_owned(), value));
     let services = ("services".to_owned(), services(&scenario.services));
     std::iter::once(services)
         .chain(capacity)
-        .chain(words)
+        .chain(rows)
         .collect()
 }
 

@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use longhaul_experiment::kind_traits::{Trial, TrialClock, TrialClockReading};
 use longhaul_experiment::trial_outcome::TrialOutcome;
-use longhaul_policies::placement::{Evaluator, Placer, Policy, ProblemError, Rank, Setting, build};
+use longhaul_policies::placement::{Evaluator, Placer, ProblemError, Rank};
 
 use super::PlacementScenario;
 use super::cost_history::CostHistory;
@@ -12,29 +12,14 @@ use super::metrics;
 use super::problem::problem;
 use crate::drawn_order::TrialOrder;
 
-/// Runs a trial with its strategy's `policy`. Building the problem and evaluating are not timed.
+/// Runs a trial with `placer`. Building the problem and evaluating are not timed.
 pub(super) fn solve(
     scenario: &PlacementScenario,
-    policy: &Policy,
     trial: &Trial,
-    order: TrialOrder,
-    clock: TrialClock,
-) -> Result<TrialOutcome, ProblemError> {
-    let setting = Setting {
-        parameters: trial.strategy.parameters.clone(),
-        stream: trial.streams.stream("policy", 0),
-    };
-    solve_with(scenario, trial, order, clock, &mut *build(policy, setting))
-}
-
-/// Runs a placement trial with the given placement algorithm.
-pub(super) fn solve_with(
-    scenario: &PlacementScenario,
-    trial: &Trial,
-    order: TrialOrder,
     clock: TrialClock,
     placer: &mut dyn Placer,
 ) -> Result<TrialOutcome, ProblemError> {
+    let order = TrialOrder::new(trial);
     let problem = problem(scenario, trial, order)?;
     let ordered = order.for_policy(trial).apply(&problem)?;
     let begun = clock();

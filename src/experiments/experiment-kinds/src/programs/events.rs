@@ -149,7 +149,7 @@ impl ExpectedProgramState {
         }
     }
 
-    const fn words(self) -> &'static str {
+    const fn describe(self) -> &'static str {
         match self {
             Self::Running => "is running",
             Self::Stopped => "is stopped",
@@ -204,7 +204,7 @@ pub(super) fn impossible(
             }
             let state = states.entry((action.program, node)).or_default();
             if !before.contains(state) {
-                let is = state.words();
+                let is = state.describe();
                 let remedy = if *state == ExpectedProgramState::Stopped {
                     "; `pause` and `stop` only freeze a program, so follow them with `resume`, or \
                      use `kill` before `start`"
@@ -259,13 +259,13 @@ fn without_program(programs: &[LongRunningProgram], fault: &Fault) -> Option<Str
 }
 
 impl TimelineEvent {
-    pub(super) fn words(&self, plan: &ProgramsScenario) -> String {
+    pub(super) fn describe(&self, plan: &ProgramsScenario) -> String {
         let programs = &plan.start;
         match self {
-            Self::Begin(_, fault) => fault.words(programs, &plan.roles),
-            Self::End(_, fault) => format!("end of {}", fault.words(programs, &plan.roles)),
+            Self::Begin(_, fault) => fault.describe(programs, &plan.roles),
+            Self::End(_, fault) => format!("end of {}", fault.describe(programs, &plan.roles)),
             Self::Run(command, text) => format!("{text}{}", on(command.on.as_deref())),
-            Self::Link(link) => link.words(),
+            Self::Link(link) => link.describe(),
             Self::Do(action) => {
                 let name = &programs[action.program].name;
                 format!("{} {name}{}", action.kind, on(action.on.as_deref()))

@@ -8,11 +8,11 @@ use super::build::programs;
 use super::events::fault_kinds;
 use super::fault::FaultKind;
 use super::figures::ProgramsReportParameters;
-use super::referenced_files::mentioned;
+use super::referenced_files::dependencies;
 use super::{ProgramsScenario, figures};
 use longhaul_experiment::kind_traits::{
     CommandDependencies, ExperimentKind, FigureInput, KindReportSections, RealProcessScenario,
-    ReportParameters, Scenario, SimulationResult, Trial, TrialClock,
+    ReportParameters, Scenario, SimulationResult, Trial, TrialClock, TrialError,
 };
 use longhaul_experiment::plan::{
     PlanBuildError, PolicyDescriptor, ScenarioInput, Strategy, TestbedKind, TestbedLabels,
@@ -70,8 +70,8 @@ impl ExperimentKind for ProgramsKind {
         Ok(Arc::new(programs(input)?))
     }
 
-    fn facts(&self, written: Value) -> serde_json::Result<ReportParameters> {
-        ReportParameters::read::<ProgramsReportParameters>(NAME, written)
+    fn read_report_parameters(&self, stored: Value) -> serde_json::Result<ReportParameters> {
+        ReportParameters::read::<ProgramsReportParameters>(NAME, stored)
     }
 }
 
@@ -88,11 +88,11 @@ impl Scenario for ProgramsScenario {
         &self.metrics
     }
 
-    fn words(&self) -> Vec<(String, String)> {
-        self.in_words().0
+    fn describe(&self) -> Vec<(String, String)> {
+        self.description().0
     }
 
-    fn facts(&self) -> ReportParameters {
+    fn report_parameters(&self) -> ReportParameters {
         let events = self.events.iter();
         let headlines = self.metrics.iter().take(MAX_HEADLINES);
         let drawn = self
@@ -100,18 +100,18 @@ impl Scenario for ProgramsScenario {
             .iter()
             .filter(|measure| measure.is_drawn())
             .map(|measure| (measure.name.clone(), measure.axis.clone()));
-        let facts = ProgramsReportParameters {
+        let parameters = ProgramsReportParameters {
             duration: self.duration,
             events: events
-                .map(|(at, change)| (*at, change.words(self)))
+                .map(|(at, change)| (*at, change.describe(self)))
                 .collect(),
             headlines: headlines.map(|metric| metric.name.to_string()).collect(),
             drawn: drawn.collect(),
         };
-        ReportParameters::from_report(NAME, facts)
+        ReportParameters::new(NAME, parameters)
     }
 
-    fn refusal(&self, testbed: TestbedLabels) -> Option<&'static str> {
+    fn unsupported(&self, testbed: TestbedLabels) -> Option<&'static str> {
         let testbed = TestbedKind::from(testbed);
         if testbed == TestbedKind::Virtual
             && self
@@ -133,15 +133,15 @@ impl Scenario for ProgramsScenario {
             .then_some("`powerLoss` and `skew` work only in virtual time; set `testbed: virtual`")
     }
 
-    fn mentioned(&self, strategy: &Strategy) -> CommandDependencies {
-        mentioned(self, &strategy.free)
+    fn dependencies(&self, strategy: &Strategy) -> CommandDependencies {
+        dependencies(self, &strategy.free)
     }
 
-    fn simulate(&self, _: &Trial, _: TrialClock) -> Result<SimulationResult, String> {
-        Err(NOT_SIMULATED.to_owned())
+    fn simulate(&self, _: &Trial, _: TrialClock) -> Result<SimulationResult, TrialError> {
+        Err(TrialError::NotSimulated(NOT_SIMULATED))
     }
 
-    fn live(&self) -> Option<&dyn RealProcessScenario> {
+    fn real_processes(&self) -> Option<&dyn RealProcessScenario> {
         Some(self)
     }
 }

@@ -163,7 +163,11 @@ impl Fault {
     }
 
     /// Describes the fault in a phrase such as `kill etcd on a, b`.
-    pub(super) fn words(&self, programs: &[LongRunningProgram], roles: &[NodeRoleQuery]) -> String {
+    pub(super) fn describe(
+        &self,
+        programs: &[LongRunningProgram],
+        roles: &[NodeRoleQuery],
+    ) -> String {
         let on = match names(&self.victims, roles).as_slice() {
             [] => "all its nodes".to_owned(),
             names => names.join(", "),

@@ -67,7 +67,7 @@ fn seeds_draw_all_kinds_and_shapes_and_heal_before_the_end() {
     let mut events = BTreeSet::new();
     for ScheduledFault { at, lasts, fault } in trials.iter().flatten() {
         assert!(*lasts >= Span::from_millis(100) && *at + *lasts <= Span::from_secs(6));
-        events.insert(fault.words(&programs(&plan).start, &[]));
+        events.insert(fault.describe(&programs(&plan).start, &[]));
     }
     assert!(
         events.iter().all(|event| !event.contains("n5")),

@@ -24,11 +24,11 @@ pub(super) struct ProgramsReportParameters {
     pub(super) drawn: Vec<(String, String)>,
 }
 
-pub(super) fn figures(facts: &ProgramsReportParameters, input: &FigureInput) -> Vec<Block> {
-    let mut blocks: Vec<Block> = facts
+pub(super) fn figures(parameters: &ProgramsReportParameters, input: &FigureInput) -> Vec<Block> {
+    let mut blocks: Vec<Block> = parameters
         .drawn
         .iter()
-        .flat_map(|(metric, axis)| over_time(facts, input, metric, axis))
+        .flat_map(|(metric, axis)| over_time(parameters, input, metric, axis))
         .collect();
     blocks.extend(ends(input));
     blocks
@@ -36,13 +36,13 @@ pub(super) fn figures(facts: &ProgramsReportParameters, input: &FigureInput) -> 
 
 /// Plots a metric for each second of the load, along with its sample count, which reveals outages.
 fn over_time(
-    facts: &ProgramsReportParameters,
+    parameters: &ProgramsReportParameters,
     input: &FigureInput,
     metric: &str,
     axis: &str,
 ) -> Vec<Block> {
-    let end = facts.duration.as_secs_f64();
-    let seconds = facts.duration.as_nanos().div_ceil(1_000_000_000);
+    let end = parameters.duration.as_secs_f64();
+    let seconds = parameters.duration.as_nanos().div_ceil(1_000_000_000);
     let moments: Vec<f64> = (0..seconds).map(|second| second as f64 + 0.5).collect();
     let curves = StrategyCurves::read(input, |trial| {
         let rows = trial
@@ -82,7 +82,7 @@ fn over_time(
             let y = Axis::from_zero(&axis, tops(&lines), false);
             let title = format!("{}, over time", capital(&axis));
             let mut picture = picture(&title, curves.subtitle().to_vec(), (x, y), lines);
-            picture.events = input.event_marks(&facts.events);
+            picture.events = input.event_marks(&parameters.events);
             figure(&format!("{name}-{metric}"), caption.to_owned(), picture)
         })
         .collect()

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::node_command::ReadyCondition;
 use super::plan_schema::LabProgramsDocument;
-use super::referenced_files::mentioned;
+use super::referenced_files::dependencies;
 use super::{ProgramsScenario, build};
 use longhaul_core::log::OrLog;
 use longhaul_core::message::Message;
@@ -56,12 +56,6 @@ pub struct LabProgram {
     /// The exit code, once the program has exited.
     #[serde(rename = "exitCode")]
     pub exit_code: Option<i32>,
-}
-
-/// The programs of a lab.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub struct LabProgramList {
-    pub programs: Vec<LabProgram>,
 }
 
 impl LabPrograms {
@@ -159,13 +153,13 @@ impl LabPrograms {
 
     /// Copies the files that the commands name into the log folder `run`.
     pub fn copy_files(&self, run: &Path) -> Result<(), DirectoryError> {
-        let inputs = InputDigests::find(&self.folder, mentioned(&self.programs, &[]))?;
+        let inputs = InputDigests::find(&self.folder, dependencies(&self.programs, &[]))?;
         inputs.copy(&self.folder, run)
     }
 
     /// Like [`copy_files`](Self::copy_files), for a folder that is not kept and needs no digests.
     pub fn copy_files_unrecorded(&self, run: &Path) -> Result<(), DirectoryError> {
-        InputDigests::copy_unrecorded(&self.folder, &mentioned(&self.programs, &[]), run)
+        InputDigests::copy_unrecorded(&self.folder, &dependencies(&self.programs, &[]), run)
     }
 
     /// Starts the programs in the caller's lab and serves `socket`. Without one, blocks until the

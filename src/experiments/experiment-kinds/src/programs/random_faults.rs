@@ -248,7 +248,11 @@ impl FaultLimits {
     }
 
     /// Describes the limits in a phrase.
-    pub(super) fn words(&self, servers: &[LongRunningProgram], roles: &[NodeRoleQuery]) -> String {
+    pub(super) fn describe(
+        &self,
+        servers: &[LongRunningProgram],
+        roles: &[NodeRoleQuery],
+    ) -> String {
         let kinds: Vec<&str> = self.kinds.iter().map(|kind| kind.noun()).collect();
         let mut parts = vec![
             format!("{} to {}", self.count.start(), self.count.end()),
@@ -269,7 +273,7 @@ impl FaultLimits {
             ));
         }
         parts.extend((!self.may_overlap).then(|| "one at a time".to_owned()));
-        parts.push(self.mix.words().to_owned());
+        parts.push(self.mix.describe().to_owned());
         parts.join("; ")
     }
 }

@@ -9,7 +9,7 @@ use super::node_command::{CommandLine, NodeCommand, ReadyCondition};
 use longhaul_experiment::kind_traits::CommandDependencies;
 
 /// Returns the programs and files of all commands, expanded with `parameters`.
-pub(super) fn mentioned(
+pub(super) fn dependencies(
     plan: &ProgramsScenario,
     parameters: &[(String, String)],
 ) -> CommandDependencies {

@@ -7,7 +7,7 @@ use longhaul_core::units::Span;
 use longhaul_experiment::kind_traits::ScenarioDescription;
 
 impl ProgramsScenario {
-    pub(super) fn in_words(&self) -> ScenarioDescription {
+    pub(super) fn description(&self) -> ScenarioDescription {
         let mut description = ScenarioDescription::default();
         description.add("duration", self.duration);
         if self.warm_up > Span::ZERO {
@@ -18,10 +18,10 @@ impl ProgramsScenario {
                 None => "before all programs".to_owned(),
                 Some(service) => format!("once {} is ready", self.start[service].name),
             };
-            description.add(&when, preparation.command.in_words());
+            description.add(&when, preparation.command.description());
         }
         for service in &self.start {
-            description.add(&service.name, service.command.in_words());
+            description.add(&service.name, service.command.description());
             if service.restarts_on_failure {
                 description.add(&format!("{} restarts", service.name), "on failure");
             }
@@ -30,7 +30,7 @@ impl ProgramsScenario {
                 .as_ref()
                 .map(|ready| match &ready.condition {
                     ReadyCondition::Run(command) => {
-                        format!("when this succeeds: {}", command.in_words())
+                        format!("when this succeeds: {}", command.description())
                     }
                     ReadyCondition::Port(port) => format!("when port {port} accepts connections"),
                     ReadyCondition::Log(log) => format!("when its output matches {log}"),
@@ -40,10 +40,10 @@ impl ProgramsScenario {
             }
         }
         for load in &self.load {
-            description.add("load", load.in_words());
+            description.add("load", load.description());
         }
         if let Some(workload) = &self.workload {
-            description.add("adapter", workload.adapter.in_words());
+            description.add("adapter", workload.adapter.description());
             description.add(
                 "workload",
                 format!(
@@ -54,16 +54,19 @@ impl ProgramsScenario {
             );
         }
         for (at, change) in &self.events {
-            description.add(&format!("at {at}"), change.words(self));
+            description.add(&format!("at {at}"), change.describe(self));
         }
         if let Some(faults) = &self.faults {
-            description.add("faults per trial", faults.words(&self.start, &self.roles));
+            description.add(
+                "faults per trial",
+                faults.describe(&self.start, &self.roles),
+            );
         }
         for role in &self.roles {
-            description.add(&format!("role {}", role.name), role.command.in_words());
+            description.add(&format!("role {}", role.name), role.command.description());
         }
         for check in &self.checks {
-            description.add("check", check.in_words());
+            description.add("check", check.description());
         }
         for property in &self.consistency_checks {
             description.add("check", property);
@@ -73,7 +76,7 @@ impl ProgramsScenario {
 }
 
 impl NodeCommand {
-    fn in_words(&self) -> String {
+    fn description(&self) -> String {
         let line = match &self.line {
             CommandLine::Shell(text) => text.trim().to_owned(),
             CommandLine::Words(_) => self.text.clone(),

@@ -98,7 +98,7 @@ fn overrides_keep_parameters_verbatim() {
 fn referenced_programs_and_files_are_listed() {
     let plan = plan();
     let point = &plan.points[0];
-    let needed = point.scenario.mentioned(&point.strategies[1]);
+    let needed = point.scenario.dependencies(&point.strategies[1]);
     let programs = ["./schema.sh", "etcd", "etcdctl", "python3", "sh", "etcdctl"];
     assert_eq!(needed.programs, programs);
     assert_eq!(needed.needed, ["blob.bin"]);

@@ -75,8 +75,8 @@ impl ExperimentKind for ReschedulingKind {
         Ok(Arc::new(rescheduling(input)?))
     }
 
-    fn facts(&self, written: Value) -> serde_json::Result<ReportParameters> {
-        ReportParameters::read::<ReschedulingReportParameters>(NAME, written)
+    fn read_report_parameters(&self, stored: Value) -> serde_json::Result<ReportParameters> {
+        ReportParameters::read::<ReschedulingReportParameters>(NAME, stored)
     }
 }
 
@@ -89,15 +89,15 @@ impl Scenario for ReschedulingScenario {
         }
     }
 
-    fn words(&self) -> Vec<(String, String)> {
-        let mut description = self.in_words();
+    fn describe(&self) -> Vec<(String, String)> {
+        let mut description = self.description();
         self.layout.describe(&self.application, &mut description);
         self.load_test.describe(&mut description);
         description.0
     }
 
-    fn facts(&self) -> ReportParameters {
-        let facts = ReschedulingReportParameters {
+    fn report_parameters(&self) -> ReportParameters {
+        let parameters = ReschedulingReportParameters {
             duration: self.duration,
             warm_up: self.warm_up,
             target: self.trigger.rule.target,
@@ -110,19 +110,18 @@ impl Scenario for ReschedulingScenario {
                 .collect(),
             changes: self.path_changes().collect(),
         };
-        ReportParameters::from_report(NAME, facts)
+        ReportParameters::new(NAME, parameters)
     }
 
     fn later_delays(&self) -> Vec<(String, &DelayMatrix)> {
         later_delays(&self.changes)
     }
 
-    fn simulate(&self, trial: &Trial, clock: TrialClock) -> Result<SimulationResult, String> {
+    fn simulate(&self, trial: &Trial, clock: TrialClock) -> Result<SimulationResult, TrialError> {
         let policy = trial.strategy.policy.name;
-        let policy = placement::find(policy)
-            .ok_or_else(|| format!("`{policy}` is not a placement policy"))?;
+        let policy = placement::find(policy).ok_or(TrialError::UnknownPolicy(policy))?;
         let decider = PlacementDecider::policy(policy, trial);
-        simulate::simulate(self, decider, trial, clock).map_err(|error| error.to_string())
+        simulate::simulate(self, decider, trial, clock)
     }
 
     fn simulate_program(
@@ -135,7 +134,7 @@ impl Scenario for ReschedulingScenario {
         Some(decider.and_then(|decider| simulate::simulate(self, decider, trial, clock)))
     }
 
-    fn live(&self) -> Option<&dyn RealProcessScenario> {
+    fn real_processes(&self) -> Option<&dyn RealProcessScenario> {
         Some(self)
     }
 }

@@ -80,12 +80,12 @@ impl KindReportSections for ReschedulingReportParameters {
 /// Returns, for each second, the mean response time over the preceding window, for one request kind
 /// or all. The mean is NaN if the window has no responses.
 fn rolling(
-    facts: &ReschedulingReportParameters,
+    parameters: &ReschedulingReportParameters,
     trial: &TrialTables,
     kind: Option<&str>,
 ) -> Vec<f64> {
     // For each second, the number of good requests and the sum of their response times.
-    let mut seconds = vec![(0.0, 0.0); seconds(facts.duration).len()];
+    let mut seconds = vec![(0.0, 0.0); seconds(parameters.duration).len()];
     for row in trial.rows::<PerSecondRow>() {
         if kind.is_none_or(|kind| kind == row.request)
             && let Some((good, ms)) = seconds.get_mut(row.second)
@@ -94,7 +94,7 @@ fn rolling(
             *ms += row.sum_ms;
         }
     }
-    let length = usize::try_from(facts.window.as_nanos() / 1_000_000_000).unwrap_or(1);
+    let length = usize::try_from(parameters.window.as_nanos() / 1_000_000_000).unwrap_or(1);
     (0..seconds.len())
         .map(|second| {
             let window = &seconds[(second + 1).saturating_sub(length.max(1))..=second];
@@ -107,8 +107,8 @@ fn rolling(
 }
 
 /// Returns the time and label of each change of the network.
-fn changes(facts: &ReschedulingReportParameters, input: &FigureInput) -> Vec<(f64, String)> {
-    let described: Vec<_> = facts
+fn changes(parameters: &ReschedulingReportParameters, input: &FigureInput) -> Vec<(f64, String)> {
+    let described: Vec<_> = parameters
         .changes
         .iter()
         .map(|at| {
@@ -122,39 +122,47 @@ fn changes(facts: &ReschedulingReportParameters, input: &FigureInput) -> Vec<(f6
     input.event_marks(&described)
 }
 
-fn over_time(facts: &ReschedulingReportParameters, input: &FigureInput) -> Block {
-    let curves = StrategyCurves::read(input, |trial| rolling(facts, trial, None));
-    let strategies = curves.lines(&seconds(facts.duration), "meanTime", |means, second| {
-        means[second]
-    });
-    let mut subtitle = vec![format!("rolling window of {}", facts.window)];
+fn over_time(parameters: &ReschedulingReportParameters, input: &FigureInput) -> Block {
+    let curves = StrategyCurves::read(input, |trial| rolling(parameters, trial, None));
+    let strategies = curves.lines(
+        &seconds(parameters.duration),
+        "meanTime",
+        |means, second| means[second],
+    );
+    let mut subtitle = vec![format!("rolling window of {}", parameters.window)];
     subtitle.extend(curves.subtitle());
     let title = "Mean response time during the run";
-    let picture = picture(facts, title, subtitle, strategies, changes(facts, input));
+    let picture = picture(
+        parameters,
+        title,
+        subtitle,
+        strategies,
+        changes(parameters, input),
+    );
     let caption = format!(
         "The mean response time over a rolling window of {}, by strategy.",
-        facts.window
+        parameters.window
     );
     figure("response-times", caption, picture)
 }
 
 fn picture(
-    facts: &ReschedulingReportParameters,
+    parameters: &ReschedulingReportParameters,
     title: &str,
     subtitle: Vec<String>,
     lines: Vec<Line>,
     events: Vec<(f64, String)>,
 ) -> LineChart {
-    let target = facts.target.as_millis_f64();
+    let target = parameters.target.as_millis_f64();
     let reached = tops(&lines).into_iter().chain([target]);
     let y = Axis::from_zero("mean response time (ms)", reached, false);
-    let end = facts.duration.as_secs_f64();
+    let end = parameters.duration.as_secs_f64();
     let x = Axis::over("time since the start of the run (s)", [0.0, end]);
     LineChart {
         events,
         bounds: vec![ThresholdLine::Level(
             target,
-            format!("target: {}", facts.target),
+            format!("target: {}", parameters.target),
         )],
         ..report::picture(title, subtitle, (x, y), lines)
     }
@@ -191,11 +199,11 @@ fn curves_by_kind(trial: &TrialTables) -> Vec<(f64, Vec<LatencyCdfPoint>)> {
 }
 
 /// Plots the distribution of the response times of all kinds of request.
-fn distribution(facts: &ReschedulingReportParameters, input: &FigureInput) -> Block {
-    let target = format!("target of the mean: {}", facts.target);
+fn distribution(parameters: &ReschedulingReportParameters, input: &FigureInput) -> Block {
+    let target = format!("target of the mean: {}", parameters.target);
     let titles = ("Distribution of response times", "response time (ms)");
     let picture =
-        latency_distribution::chart(input, curves_by_kind, titles, (facts.target, target));
+        latency_distribution::chart(input, curves_by_kind, titles, (parameters.target, target));
     let caption = "Cumulative distribution of the response times of answered requests of all \
         types; the time axis is logarithmic.";
     figure("latency", caption.to_owned(), picture)
@@ -228,8 +236,8 @@ fn service_times(input: &FigureInput) -> Option<Block> {
 }
 
 /// Plots the mean response time of each request kind.
-fn kinds(facts: &ReschedulingReportParameters, input: &FigureInput) -> Block {
-    let groups: Vec<BarGroup> = facts
+fn kinds(parameters: &ReschedulingReportParameters, input: &FigureInput) -> Block {
+    let groups: Vec<BarGroup> = parameters
         .requests
         .iter()
         .map(|kind| BarGroup {
@@ -265,7 +273,7 @@ fn kinds(facts: &ReschedulingReportParameters, input: &FigureInput) -> Block {
 /// Plots one trial's response times by request kind, and marks all network changes and service
 /// moves.
 fn single(
-    facts: &ReschedulingReportParameters,
+    parameters: &ReschedulingReportParameters,
     (name, mut marked): (&str, Vec<(f64, String)>),
     trial: &TrialTables,
 ) -> Block {
@@ -276,7 +284,9 @@ fn single(
             continue;
         }
         match moves.last_mut() {
-            Some((last, count)) if row.at_s - *last < facts.window.as_secs_f64() => *count += 1,
+            Some((last, count)) if row.at_s - *last < parameters.window.as_secs_f64() => {
+                *count += 1
+            }
             _ => moves.push((row.at_s, 1)),
         }
     }
@@ -286,27 +296,31 @@ fn single(
     }));
     marked.sort_by(|a, b| a.0.total_cmp(&b.0));
     let subtitle = vec![
-        format!("rolling window of {}", facts.window),
+        format!("rolling window of {}", parameters.window),
         format!("trial {}", trial.record.id),
     ];
-    let kinds = facts
+    let kinds = parameters
         .requests
         .iter()
         .enumerate()
         .map(|(category, kind): (usize, &String)| {
-            let means = rolling(facts, trial, Some(kind));
-            let points = seconds(facts.duration).into_iter().zip(means);
-            Line {
-                name: kind.clone(),
-                category,
-                points: points
-                    .map(|(second, mean)| LinePoint::upright(second, mean, (mean, mean)))
-                    .collect(),
-            }
+            let means = rolling(parameters, trial, Some(kind));
+            let points = seconds(parameters.duration).into_iter().zip(means);
+            let points =
+                points.map(|(second, mean)| LinePoint::upright(second, mean, (mean, mean)));
+            Line::new(kind, category, points.collect())
         })
         .collect();
-    let title = format!("Response time by request type\n{name}");
-    let picture = picture(facts, &title, subtitle, kinds, marked);
+    let picture = LineChart {
+        panel: Some(name.to_owned()),
+        ..picture(
+            parameters,
+            "Response time by request type",
+            subtitle,
+            kinds,
+            marked,
+        )
+    };
     let caption = format!(
         "Response times in one trial of {name}, with all delay changes and service moves marked."
     );

@@ -88,7 +88,7 @@ pub(super) fn describe_steps(steps: &[Step], description: &mut ScenarioDescripti
         let load = format!(
             "for {}: {}",
             step.plan.duration,
-            step.plan.requests_in_words()
+            step.plan.describe_requests()
         );
         description.add(&format!("load test, step {number}"), load);
     }

@@ -28,7 +28,7 @@ pub(crate) use experiment_kind::KIND;
 pub(crate) use load_test::LoadTest;
 pub(crate) use service_layout::ServiceLayout;
 
-pub use crate::node_capacities::NodeCapacities;
+pub(crate) use crate::node_capacities::NodeCapacities;
 use crate::shared_plan_fields::ReplacementMatrix;
 use longhaul_application::{CallTimes, ServiceGraph};
 use longhaul_core::units::{Delay, Moment, Rtt, Span};

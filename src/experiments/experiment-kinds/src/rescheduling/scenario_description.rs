@@ -1,35 +1,30 @@
 //! Human-readable description of the scenario for reports.
 
 use super::{InitialPlacement, RequestSource, ReschedulingScenario, TimelineEvent, TrafficUnit};
-use crate::shared_plan_fields::{profile_in_words, time_in_words};
+use crate::shared_plan_fields::{describe_profile, describe_time};
 use longhaul_core::units::Span;
 use longhaul_experiment::kind_traits::ScenarioDescription;
 
 impl ReschedulingScenario {
-    pub(super) fn in_words(&self) -> ScenarioDescription {
+    pub(super) fn description(&self) -> ScenarioDescription {
         let graph = &self.application;
         let mut description = ScenarioDescription::default();
         description.add("duration", self.duration);
         let services = graph.services.len();
         description.add("application", format!("{}: {services} services", self.file));
-        description.add("requests", self.requests_in_words());
+        description.add("requests", self.describe_requests());
         if !self.call_times.is_empty() {
             description.add("time per call", "from the application, without a core");
         }
         if self.call_times.is_empty() || self.time.mean() > Span::ZERO {
-            description.add("processing time per service", time_in_words(self.time));
+            description.add("processing time per service", describe_time(self.time));
             description.add("cores per service", self.cores);
         }
         description.add("client timeout", self.timeout);
-        for (subject, capacity) in self.capacities.in_words() {
+        for (subject, capacity) in self.capacities.description() {
             description.add(&subject, capacity);
         }
-        let initial = match self.initial {
-            InitialPlacement::Kubernetes => "as the Kubernetes scheduler would choose",
-            InitialPlacement::Spread => "round-robin over all nodes",
-            InitialPlacement::Random => "each on a random node",
-        };
-        description.add("initial placement", initial);
+        description.add("initial placement", self.initial.describe());
         let pinned: Vec<&str> = self
             .pinned
             .iter()
@@ -40,14 +35,16 @@ impl ReschedulingScenario {
             names => names.join(", "),
         };
         description.add("pinned services", pinned);
-        description.add("rescheduling trigger", self.trigger_in_words());
-        let traffic = match self.trigger.traffic {
-            TrafficUnit::Calls => "calls",
-            TrafficUnit::Bytes => "bytes",
-        };
-        description.add("traffic measured in", traffic);
+        description.add("rescheduling trigger", self.describe_trigger());
+        description.add("traffic measured in", self.trigger.traffic.describe());
         description.add("start-up time of an instance", self.start_time);
         description.add("round-trip time within a node", self.local_rtt);
+        self.add_optional_settings(&mut description);
+        description
+    }
+
+    /// Adds the minimum gain, the warm-up and the timeline, where the plan has them.
+    pub(super) fn add_optional_settings(&self, description: &mut ScenarioDescription) {
         if self.trigger.rule.least_gain > 0.0 {
             let percent = format!("{} %", self.trigger.rule.least_gain * 100.0);
             description.add("minimum cost reduction", percent);
@@ -57,19 +54,18 @@ impl ReschedulingScenario {
         }
         for (at, change) in &self.changes {
             let change = match change {
-                TimelineEvent::Delays(new) => new.words(),
-                TimelineEvent::Link(link) => link.words(),
+                TimelineEvent::Delays(new) => new.describe(),
+                TimelineEvent::Link(link) => link.describe(),
                 TimelineEvent::FailMove(service) => {
-                    let name = &graph.services[*service].name;
+                    let name = &self.application.services[*service].name;
                     format!("the next new instance of {name} fails")
                 }
             };
             description.add(&format!("at {at}"), change);
         }
-        description
     }
 
-    pub(super) fn trigger_in_words(&self) -> String {
+    pub(super) fn describe_trigger(&self) -> String {
         let rule = &self.trigger.rule;
         let timeouts = if self.is_in_cluster {
             ""
@@ -91,7 +87,7 @@ impl ReschedulingScenario {
         )
     }
 
-    pub(super) fn requests_in_words(&self) -> String {
+    pub(super) fn describe_requests(&self) -> String {
         let mut mix = Vec::new();
         for (kind, share) in self.application.requests.iter().zip(&self.load.mix) {
             if *share > 0.0 {
@@ -100,11 +96,30 @@ impl ReschedulingScenario {
         }
         let mix = mix.join(", ");
         match &self.load.source {
-            RequestSource::Drawn(profile) => format!("{}: {mix}", profile_in_words(profile)),
+            RequestSource::Drawn(profile) => format!("{}: {mix}", describe_profile(profile)),
             RequestSource::Traced { file, trace } if trace.has_kinds() => {
                 format!("replayed from {file}")
             }
             RequestSource::Traced { file, .. } => format!("send times from {file}: {mix}"),
+        }
+    }
+}
+
+impl InitialPlacement {
+    pub(super) fn describe(self) -> &'static str {
+        match self {
+            Self::Kubernetes => "as the Kubernetes scheduler would choose",
+            Self::Spread => "round-robin over all nodes",
+            Self::Random => "each on a random node",
+        }
+    }
+}
+
+impl TrafficUnit {
+    pub(super) fn describe(self) -> &'static str {
+        match self {
+            Self::Calls => "calls",
+            Self::Bytes => "bytes",
         }
     }
 }

@@ -14,7 +14,7 @@ use longhaul_policies::placement::problem::ServiceIndex;
 use super::ReschedulingScenario;
 use super::plan_schema::{ClientsDocument, ReschedulingDocument, ServiceSettingsDocument};
 use crate::node_capacities::known;
-use crate::shared_plan_fields::{cores, service_time, time_in_words, unknown, word};
+use crate::shared_plan_fields::{cores, describe_time, service_time, unknown, word};
 use longhaul_experiment::kind_traits::ScenarioDescription;
 use longhaul_experiment::plan::{LocatedPlanError, PlanErrorKind, ScenarioInput, out_of_range};
 
@@ -300,7 +300,7 @@ impl ServiceLayout {
             parts.extend(
                 settings
                     .time
-                    .map(|time| format!("takes {}", time_in_words(time))),
+                    .map(|time| format!("takes {}", describe_time(time))),
             );
             parts.extend(settings.cores.map(|cores| format!("{cores} cores")));
             for (what, names) in [

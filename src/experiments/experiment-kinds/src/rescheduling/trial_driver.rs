@@ -199,7 +199,7 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
                     running.set_link(link)?;
                     self.history.push(HistoryEntry {
                         at: *at,
-                        what: HistoryEvent::Links(link.words()),
+                        what: HistoryEvent::Links(link.describe()),
                     });
                 }
                 Some((_, TimelineEvent::FailMove(service))) => running.fail_next(*service),

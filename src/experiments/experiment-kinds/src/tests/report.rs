@@ -184,7 +184,10 @@ fn verdicts_appear_in_page_and_summary() {
         [Verdict::Held, Verdict::NotHeld, Verdict::NotTestable]
     );
     assert!(
-        judged[1].seen.starts_with("difference 0.0 ± 0.0 points"),
+        judged[1]
+            .seen
+            .to_string()
+            .starts_with("difference 0.0 ± 0.0 points"),
         "{}",
         judged[1].seen
     );
@@ -321,7 +324,7 @@ fn claims_about_request_kind_use_trial_tables() {
     run_trials(&plan, usize::MAX, folder.path());
     let (judged, summary, page) = compose(folder.path());
     assert_eq!(judged[0].verdict, Verdict::Held);
-    assert_eq!(judged[0].seen, "100.0 ± 0.0 % (n = 2)");
+    assert_eq!(judged[0].seen.to_string(), "100.0 ± 0.0 % (n = 2)");
     assert!(
         summary.contains("✓ held: F1 so\n  source:     TraDE, figure 1\n"),
         "{summary}"

@@ -51,8 +51,8 @@ impl Plan {
             point: &point,
             ..*trial
         })?;
-        let drawn = (point.scenario.words().into_iter())
-            .zip(trial.point.scenario.words())
+        let drawn = (point.scenario.describe().into_iter())
+            .zip(trial.point.scenario.describe())
             .filter(|(drawn, planned)| drawn != planned);
         outcome.evidence.push(ResultTable {
             name: "drawn-events".to_owned(),

@@ -34,7 +34,7 @@ pub fn estimate(plan: &Plan, trials: &[Trial]) -> Duration {
 }
 
 fn trial_duration(plan: &Plan, trial: &Trial) -> Duration {
-    let live = trial.point.scenario.live();
+    let live = trial.point.scenario.real_processes();
     let duration = live.map_or(Span::ZERO, RealProcessScenario::duration);
     // Each node runs a proxy and a load generator, and some also run services.
     let programs = u32::try_from(2 * trial.topology.matrix.len()).unwrap_or(u32::MAX);

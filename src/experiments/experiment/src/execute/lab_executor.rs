@@ -103,7 +103,7 @@ impl LabExecutor {
     fn trial(&self, trial: &Trial) -> anyhow::Result<TrialOutcome> {
         let scenario = &trial.point.scenario;
         let live = scenario
-            .live()
+            .real_processes()
             .context("this kind of experiment cannot run in a lab")?;
         let mut stage = self.stage.lock().unwrap_or_else(PoisonError::into_inner);
         let mut admission = self
@@ -149,7 +149,7 @@ impl LabExecutor {
         };
         consistency_check.admit(trial.id, &network)?;
         tracing::debug!("running the programs");
-        let played = live.play(trial, lab);
+        let played = live.run(trial, lab);
         tracing::debug!("collecting the results");
         recorder.map(TrialRecorder::finish).transpose()?;
         let mut outcome = match played {

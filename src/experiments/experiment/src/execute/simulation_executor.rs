@@ -73,8 +73,7 @@ pub(crate) fn simulated(trial: &Trial, folder: &Path) -> anyhow::Result<Simulati
     if let Some(command) = &trial.strategy.program {
         return by_program(trial, command, folder, &clock);
     }
-    let simulated = trial.point.scenario.simulate(trial, &clock);
-    simulated.map_err(anyhow::Error::msg)
+    Ok(trial.point.scenario.simulate(trial, &clock)?)
 }
 
 /// Runs a trial with its strategy's external program.
@@ -89,9 +88,9 @@ fn by_program(
         let simulated = scenario
             .simulate_program(trial, clock, program)
             .context("strategies of this experiment cannot be programs")?;
-        simulated.map_err(|unplayed| match unplayed {
+        simulated.map_err(|error| match error {
             TrialError::Program(error) => error.into(),
-            TrialError::Problem(problem) => problem.into(),
+            other => other.into(),
         })
     })
 }

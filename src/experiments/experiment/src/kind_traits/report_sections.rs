@@ -18,7 +18,7 @@ use crate::result_table::ResultTable;
 use crate::trial_outcome::PerRequestMetrics;
 use longhaul_core::units::Moment;
 use longhaul_matrix::DelayMatrix;
-use longhaul_report::page::{Block, DiagramFigure};
+use longhaul_report::page::{Block, PageFigure};
 use longhaul_report::plot::{Line, LinePoint};
 use longhaul_report::statistics::TrialValues;
 
@@ -103,11 +103,7 @@ impl<'a> FigureInput<'a> {
     /// Returns one line per strategy.
     pub fn lines(self, points: impl Fn(usize) -> Vec<LinePoint>) -> Vec<Line> {
         self.strategies()
-            .map(|(category, name)| Line {
-                name: name.to_owned(),
-                category,
-                points: points(category),
-            })
+            .map(|(category, name)| Line::new(name, category, points(category)))
             .collect()
     }
 
@@ -159,8 +155,8 @@ pub trait KindReportSections: Debug + Send + Sync {
     /// Returns this kind's figures for the plan as written, ignoring any sweep.
     fn figures(&self, input: &FigureInput) -> Vec<Block>;
 
-    /// Returns a picture of the plan as written that is not a chart.
-    fn diagram(&self, _point: &PointDescription, _trials: &[TrialTables]) -> Option<DiagramFigure> {
+    /// Returns a picture of the plan as written that is not a chart. It ends the results.
+    fn diagram(&self, _point: &PointDescription, _trials: &[TrialTables]) -> Option<PageFigure> {
         None
     }
 
@@ -212,16 +208,16 @@ pub struct ReportParameters {
 
 impl ReportParameters {
     /// Wraps the report parameters of a scenario of the given kind.
-    pub fn from_report(
+    pub fn new(
         kind: &'static str,
-        facts: impl KindReportSections + Serialize + 'static,
+        parameters: impl KindReportSections + Serialize + 'static,
     ) -> Self {
-        // Facts hold only numbers, strings and lists, so this cannot fail.
-        let written = serde_json::to_value(&facts).unwrap_or_default();
+        // Parameters hold only numbers, strings and lists, so this cannot fail.
+        let written = serde_json::to_value(&parameters).unwrap_or_default();
         Self {
             kind,
             written,
-            sections: Arc::new(facts),
+            sections: Arc::new(parameters),
         }
     }
 
@@ -230,13 +226,13 @@ impl ReportParameters {
         kind: &'static str,
         written: Value,
     ) -> serde_json::Result<Self> {
-        Ok(Self::from_report(
+        Ok(Self::new(
             kind,
             longhaul_core::json::from_value::<T>(written)?,
         ))
     }
 
-    pub fn report(&self) -> &dyn KindReportSections {
+    pub fn sections(&self) -> &dyn KindReportSections {
         &*self.sections
     }
 }
@@ -266,10 +262,15 @@ pub struct PointDescription {
     pub strategies: Vec<StrategyDescription>,
     /// Human-readable description of the scenario, as name-value pairs.
     pub setting: Vec<(String, String)>,
-    pub facts: ReportParameters,
+    #[serde(rename = "facts")]
+    pub report_parameters: ReportParameters,
 }
 
 impl PointDescription {
+    pub(crate) fn kind_sections(&self) -> &dyn KindReportSections {
+        self.report_parameters.sections()
+    }
+
     /// Returns the index of the strategy called `name`.
     pub(crate) fn strategy(&self, name: &str) -> Option<usize> {
         self.strategies

@@ -22,13 +22,13 @@ pub trait Scenario: Any + Debug + Send + Sync {
     fn metrics(&self) -> &[MetricSpec];
 
     /// Describes the scenario as name-value pairs.
-    fn words(&self) -> Vec<(String, String)>;
+    fn describe(&self) -> Vec<(String, String)>;
 
     /// Returns the scenario parameters that the report needs.
-    fn facts(&self) -> ReportParameters;
+    fn report_parameters(&self) -> ReportParameters;
 
     /// Returns why trials cannot run on `testbed` and what to use instead, or `None` if they can.
-    fn refusal(&self, _testbed: TestbedLabels) -> Option<&'static str> {
+    fn unsupported(&self, _testbed: TestbedLabels) -> Option<&'static str> {
         None
     }
 
@@ -49,12 +49,12 @@ pub trait Scenario: Any + Debug + Send + Sync {
     }
 
     /// Returns the files and programs that a strategy's commands need.
-    fn mentioned(&self, _strategy: &Strategy) -> CommandDependencies {
+    fn dependencies(&self, _strategy: &Strategy) -> CommandDependencies {
         CommandDependencies::default()
     }
 
     /// Runs a trial in the simulator.
-    fn simulate(&self, trial: &Trial, clock: TrialClock) -> Result<SimulationResult, String>;
+    fn simulate(&self, trial: &Trial, clock: TrialClock) -> Result<SimulationResult, TrialError>;
 
     /// Runs a trial whose policy is an external program. Returns `None` if this kind does not
     /// support external programs.
@@ -77,7 +77,7 @@ pub trait Scenario: Any + Debug + Send + Sync {
 
     /// Returns the implementation that uses real processes, or `None` if this kind can only be
     /// simulated.
-    fn live(&self) -> Option<&dyn RealProcessScenario> {
+    fn real_processes(&self) -> Option<&dyn RealProcessScenario> {
         None
     }
 }
@@ -91,7 +91,7 @@ pub trait RealProcessScenario {
     fn duration(&self) -> Span;
 
     /// Runs a trial. All of its programs have exited when this returns, even on error.
-    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome>;
+    fn run(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome>;
 }
 
 /// One point of a sweep: the plan with one combination of varied values.
@@ -151,6 +151,16 @@ pub enum TrialError {
     Program(#[from] ReplyError),
     #[error(transparent)]
     Problem(#[from] ProblemError),
+    #[error("`{0}` is not a policy for this kind of experiment")]
+    UnknownPolicy(&'static str),
+    /// The scenario needs real processes, for the given reason.
+    #[error("{0}")]
+    NotSimulated(&'static str),
+    #[error("the solver finds no route within {0}; raise `chains.within`")]
+    NoRoute(Span),
+    /// A simulated process could not start.
+    #[error(transparent)]
+    Start(Box<dyn std::error::Error + Send + Sync>),
 }
 
 /// A scenario's description as human-readable name-value pairs.

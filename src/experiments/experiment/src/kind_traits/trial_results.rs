@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::plan::TrialId;
 use crate::result_table::{ResultTable, TableRow};
+use crate::trial_outcome::CaveatSubject;
 use longhaul_report::statistics::TrialValues;
 
 /// Content of `trial.json`.
@@ -25,6 +26,9 @@ pub struct TrialRecord {
     /// Metric values. An undefined one, such as a percentile of no values, is `None`.
     pub metrics: BTreeMap<String, Option<f64>>,
     pub caveats: Vec<String>,
+    /// The subjects of some caveats, each with the index of its caveat.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub caveat_subjects: Vec<(usize, CaveatSubject)>,
     pub tables: Vec<String>,
     /// Hash of the files that make up the strategy's external program.
     #[serde(default, skip_serializing_if = "Option::is_none")]

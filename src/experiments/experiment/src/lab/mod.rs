@@ -31,7 +31,7 @@ pub(crate) use lab_trial::KEPT;
 pub(crate) use link_traffic_table::LinkTrafficRow;
 pub(crate) use node_backends::NodeBackends;
 pub use tcp_record::TcpRecord;
-pub(crate) use testbed_health::{EventTimingRow, HealthQuantity, HealthRow, LATE_PACKETS_CAVEAT};
+pub(crate) use testbed_health::{EventTimingRow, HealthQuantity, HealthRow};
 pub use testbed_setup::{InterruptedError, RemoteConnector};
 
 /// Calls `run` with a trial on an already running lab. `work` is the programs' working directory,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::link_traffic_table::LinkTrafficRow;
 use crate::result_table::{FixedDecimals, ResultTable, TableRow};
 use crate::time_scale::TimeScale;
-use crate::trial_outcome::TrialOutcome;
+use crate::trial_outcome::{CaveatSubject, TrialOutcome};
 use longhaul_core::units::Span;
 use longhaul_report::number;
 use longhaul_report::statistics::quantile;
@@ -105,10 +105,6 @@ pub struct TestbedHealth {
     /// Caveats about the emulated network, such as delays that differed from the intended ones.
     pub(crate) delays: Vec<String>,
 }
-
-/// The end of the caveat on late packets, by which reports recognise it in stored trials.
-pub(crate) const LATE_PACKETS_CAVEAT: &str =
-    "packets left the delay line more than a millisecond late.";
 
 /// A measured quantity in the `conduct` table, which records how closely a testbed followed the
 /// plan.
@@ -232,7 +228,7 @@ impl TestbedHealth {
             let message = "Some requests could not be sent at all.";
             outcome.caveats.push(message.to_owned());
         }
-        outcome.caveats.extend(faults(self.steal, emulation));
+        add_faults(outcome, self.steal, emulation);
         outcome.caveats.extend(self.delays);
     }
 }
@@ -241,43 +237,35 @@ fn quantile_or_nan(sorted: &[f64], share: f64) -> f64 {
     quantile(sorted, share).unwrap_or(f64::NAN)
 }
 
-/// Returns caveats for testbed faults. The wording is the same for all trials, so that reports can
+/// Adds caveats for testbed faults. The wording is the same for all trials, so that reports can
 /// count them.
-fn faults(steal: Option<f64>, emulation: EmulationCounters) -> impl Iterator<Item = String> {
-    let faults = [
-        (
-            steal.is_some_and(|steal| steal > MAX_STEAL),
-            format!(
-                "Other virtual machines took more than {} % of the CPU time (steal time).",
-                percent(MAX_STEAL)
-            ),
-        ),
-        (
-            emulation.dropped.is_some_and(|dropped| dropped > 0),
-            "The network emulator dropped packets that the plan did not ask it to drop.".to_owned(),
-        ),
-        (
-            emulation.late as f64 > emulation.packets as f64 * MAX_LATE_PACKETS,
-            format!(
-                "More than {} % of the {LATE_PACKETS_CAVEAT}",
-                percent(MAX_LATE_PACKETS)
-            ),
-        ),
-        (
-            emulation.slowed > 0,
-            "The delay line could not keep up and slowed the TCP senders down, so this machine \
-             limited their throughput."
-                .to_owned(),
-        ),
-        (
-            emulation.restarts > 0,
-            "An agent had to restart, so packets were briefly not delayed.".to_owned(),
-        ),
-    ];
-    faults
-        .into_iter()
-        .filter(|(occurred, _)| *occurred)
-        .map(|(_, message)| message)
+fn add_faults(outcome: &mut TrialOutcome, steal: Option<f64>, emulation: EmulationCounters) {
+    if steal.is_some_and(|steal| steal > MAX_STEAL) {
+        outcome.caveats.push(format!(
+            "Other virtual machines took more than {} % of the CPU time (steal time).",
+            percent(MAX_STEAL)
+        ));
+    }
+    if emulation.dropped.is_some_and(|dropped| dropped > 0) {
+        let text = "The network emulator dropped packets that the plan did not ask it to drop.";
+        outcome.caveats.push(text.to_owned());
+    }
+    if emulation.late as f64 > emulation.packets as f64 * MAX_LATE_PACKETS {
+        let text = format!(
+            "More than {} % of the packets left the delay line more than a millisecond late.",
+            percent(MAX_LATE_PACKETS)
+        );
+        outcome.add_caveat(CaveatSubject::LatePackets, text);
+    }
+    if emulation.slowed > 0 {
+        let text = "The delay line could not keep up and slowed the TCP senders down, so this \
+                    machine limited their throughput.";
+        outcome.caveats.push(text.to_owned());
+    }
+    if emulation.restarts > 0 {
+        let text = "An agent had to restart, so packets were briefly not delayed.";
+        outcome.caveats.push(text.to_owned());
+    }
 }
 
 fn percent(share: f64) -> String {

@@ -339,7 +339,7 @@ fn caveat(outcome: &MeasurementOutcome) -> Option<String> {
         _ if is_unmeasured => "could not be measured",
         _ => return None,
     };
-    let summary = summary_line(comparison, &outcome.check);
+    let summary = summary_line(comparison, &outcome.check, &[]);
     Some(format!(
         "Before the trials the delays {problem}: {summary}."
     ))

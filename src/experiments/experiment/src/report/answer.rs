@@ -1,7 +1,7 @@
 //! The question of a run and its answer, which open the page and close the terminal's output.
 
 use longhaul_core::sanitize::OneLine;
-use longhaul_report::page::{ANSWER_SECTION, Block, Section};
+use longhaul_report::page::{Block, Section};
 
 use super::caveats::progress;
 use super::main_results::MainResults;
@@ -105,7 +105,7 @@ pub(super) fn section(
     if !further.is_empty() {
         blocks.push(Block::Fold("Further metrics".to_owned(), further));
     }
-    titled(ANSWER_SECTION, blocks)
+    titled("Answer", blocks)
 }
 
 /// States the tested bounds. They are attributed to the source only if the claim does not deviate.
@@ -120,27 +120,6 @@ fn expectation(claim: &JudgedClaim) -> String {
     }
 }
 
-/// Splits the evidence of a verdict that depends on the topology or sweep point into its findings.
-pub(super) fn finding_lines(claim: &JudgedClaim, evidence: &str) -> Vec<String> {
-    if claim.verdict != Verdict::Depends {
-        return vec![evidence.to_owned()];
-    }
-    let mut text = evidence.replacen("; assumes ", "\nassumes ", 1);
-    for verdict in [
-        Verdict::Held,
-        Verdict::Exceeded,
-        Verdict::NotHeld,
-        Verdict::Unclear,
-    ] {
-        let word = verdict.word();
-        text = text.replace(
-            &format!("; {word} "),
-            &format!("\n{} {word} ", verdict.sign()),
-        );
-    }
-    text.lines().map(str::to_owned).collect()
-}
-
 /// States the evidence for a verdict. Findings that disagree get a line each.
 fn observed(claim: &JudgedClaim) -> Vec<Block> {
     let label = if has_interval(claim) {
@@ -148,13 +127,12 @@ fn observed(claim: &JudgedClaim) -> Vec<Block> {
     } else {
         "Observed:"
     };
-    let evidence = claim.evidence();
     if claim.verdict != Verdict::Depends {
-        return vec![Block::Text(format!("{label} {evidence}"))];
+        return vec![Block::Text(format!("{label} {}", claim.evidence()))];
     }
     vec![
         Block::Text(label.to_owned()),
-        Block::List(finding_lines(claim, &evidence)),
+        Block::List(claim.evidence_lines()),
     ]
 }
 

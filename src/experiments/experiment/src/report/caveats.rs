@@ -1,10 +1,14 @@
 //! The caveats of a report.
 
+use std::collections::BTreeSet;
+
 use super::main_results::MainResults;
 use super::results::RunResults;
 use super::verdict::{JudgedClaim, sample_caveat};
 use crate::plan::TestbedKind;
-use crate::run::RunDescription;
+use crate::plural::counted;
+use crate::run::{RunDescription, occurrences};
+use crate::trial_outcome::CaveatSubject;
 
 pub(super) fn caveats(results: &RunResults, judged: &[JudgedClaim]) -> Vec<String> {
     let description = results.description;
@@ -16,7 +20,7 @@ pub(super) fn caveats(results: &RunResults, judged: &[JudgedClaim]) -> Vec<Strin
     points.extend(left_out(results));
     points.extend(results.busy_caveat(&MainResults::new(results).metrics));
     let written = results.written();
-    if let Some(caveat) = written.facts.report().caveat() {
+    if let Some(caveat) = written.kind_sections().caveat() {
         points.push(caveat.to_owned());
     } else if testbed.is_some_and(TestbedKind::is_simulated) {
         let beyond = written
@@ -119,4 +123,53 @@ fn left_out(results: &RunResults) -> Option<String> {
 
 pub(super) fn is_dilated(description: &RunDescription) -> bool {
     (description.time_scale - 1.0).abs() > 1e-12
+}
+
+impl RunResults<'_> {
+    /// Returns each distinct caveat with the number of trials that have it.
+    pub(super) fn trial_caveats(&self) -> Vec<String> {
+        self.counted_caveats(None)
+    }
+
+    /// Returns the caveats of the trials and the notes on the whole run.
+    pub(super) fn caveats(&self) -> impl Iterator<Item = String> {
+        self.trial_caveats().into_iter().chain(self.notes())
+    }
+
+    /// Returns the [`caveats`](Self::caveats) that a brief summary shows.
+    pub(super) fn brief_caveats(&self) -> impl Iterator<Item = String> {
+        // A millisecond is an absolute threshold, which says little by itself.
+        let omitted = (!self.has_overload()).then_some(&CaveatSubject::LatePackets);
+        self.counted_caveats(omitted)
+            .into_iter()
+            .chain(self.notes())
+    }
+
+    fn counted_caveats(&self, omitted: Option<&CaveatSubject>) -> Vec<String> {
+        let mut originals = BTreeSet::new();
+        let mut caveats = Vec::new();
+        for record in &self.records {
+            if !originals.insert(self.metadata.metadata.original(record.trial_id())) {
+                continue;
+            }
+            for (index, caveat) in record.caveats.iter().enumerate() {
+                let mut subjects = record.caveat_subjects.iter();
+                if !subjects.any(|(own, subject)| *own == index && Some(subject) == omitted) {
+                    caveats.push(caveat.as_str());
+                }
+            }
+        }
+        occurrences(caveats.into_iter())
+            .into_iter()
+            .map(|(caveat, count)| format!("{caveat} ({})", counted(count, "trial")))
+            .collect()
+    }
+
+    fn notes(&self) -> impl Iterator<Item = String> {
+        self.idle_strategies()
+            .into_iter()
+            .chain(self.metadata.metadata.notes.iter().cloned())
+            .chain(self.loss_notes())
+            .chain(self.idle_axes())
+    }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use super::answer::finding_lines;
 use super::results::RunResults;
 use super::{JudgedClaim, Verdict};
 use crate::plural::counted;
@@ -32,7 +31,7 @@ pub(super) fn brief(claim: &JudgedClaim) -> String {
     lines.extend(claim.reported.iter().map(|text| field("paper:", text)));
     let has_doubt = claim.points.iter().any(|point| !point.verdict.confirms());
     if claim.verdict.confirms() && (claim.reported.is_some() || has_doubt) {
-        lines.push(field("observed:", &claim.seen));
+        lines.push(field("observed:", &claim.seen.to_string()));
     }
     if !claim.verdict.confirms() && claim.verdict != Verdict::NotTestable {
         lines.extend(evidence(claim));
@@ -88,7 +87,11 @@ fn headline(claim: &JudgedClaim) -> String {
 
 fn evidence(claim: &JudgedClaim) -> Vec<String> {
     let mut lines = vec![field("expected:", &claim.expected)];
-    let findings = finding_lines(claim, &OneLine(&claim.seen).to_string());
+    let findings = if claim.verdict == Verdict::Depends {
+        claim.seen.lines()
+    } else {
+        vec![claim.seen.to_string()]
+    };
     for (index, finding) in findings.iter().enumerate() {
         lines.push(field(if index == 0 { "observed:" } else { "" }, finding));
     }

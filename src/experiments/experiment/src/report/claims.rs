@@ -90,7 +90,7 @@ pub(super) fn short_table(judged: &[JudgedClaim]) -> PageTable {
 }
 
 fn explanation(results: &RunResults) -> String {
-    let shared = results.written().facts.report().shared();
+    let shared = results.written().kind_sections().shared();
     let swept = if results.description.points.len() > 1 {
         " Claims that name no point of the sweep are judged with the plan's unswept values. If \
          such a claim held with those but not at some point of the sweep, its verdict is \

@@ -15,8 +15,8 @@ use crate::program_failure::Failure;
 use crate::result_table::{ResultTable, TableRow};
 use crate::run::{DirectoryError, RunDirectory};
 use longhaul_core::sanitize::OneLine;
-use longhaul_report::page::{Block, Cell, CellStyle, DiagramFigure, Section};
-use longhaul_report::plot::{BarKind, Diagram, LaneBar, SwimlaneChart, lanes};
+use longhaul_report::page::{Block, Cell, CellStyle, PageFigure, Section};
+use longhaul_report::plot::{BarKind, LaneBar, Picture, SwimlaneChart, lanes};
 
 const TITLE: &str = "Failures";
 /// Maximum number of reasons per strategy in the terminal, and of pictures.
@@ -334,7 +334,7 @@ impl FailureSummary {
         &self,
         directory: &RunDirectory,
         nodes: impl Fn(TrialId) -> Vec<String>,
-    ) -> Vec<DiagramFigure> {
+    ) -> Vec<PageFigure> {
         let pictures = self.groups().filter_map(|(strategy, group)| {
             let id = group.first;
             let names = nodes(id);
@@ -350,11 +350,10 @@ impl FailureSummary {
                 names,
                 bars,
             };
-            (!picture.bars.is_empty()).then(|| DiagramFigure {
-                section: TITLE,
+            (!picture.bars.is_empty()).then(|| PageFigure {
                 name: format!("failure-{id}"),
                 caption: format!("The faults and operations on each node in trial {id}."),
-                diagram: Diagram::Lanes(picture),
+                picture: Picture::Lanes(picture),
             })
         });
         pictures.take(MAX_PICTURES).collect()

@@ -16,7 +16,7 @@ use crate::plan::{CustomFigure, REQUEST, STRATEGY, TOPOLOGY};
 use crate::plural::counted;
 use crate::run::{MetricDescription, RunDescription};
 use longhaul_report::page::Block;
-use longhaul_report::plot::{Axis, AxisScale, Line, LineChart, mixed_category};
+use longhaul_report::plot::{Axis, AxisScale, Line, LineChart, Picture};
 use longhaul_report::statistics::TrialValues;
 
 /// The trials of one strategy at one sweep point, on one topology or on all.
@@ -46,7 +46,7 @@ pub(super) fn requested(results: &RunResults) -> Vec<Block> {
 }
 
 /// Returns the requested figures that have several panels, with their names.
-pub(super) fn with_panels(results: &RunResults) -> Vec<(String, Vec<LineChart>)> {
+pub(super) fn with_panels(results: &RunResults) -> Vec<(String, Picture)> {
     results
         .metadata
         .metadata
@@ -54,6 +54,7 @@ pub(super) fn with_panels(results: &RunResults) -> Vec<(String, Vec<LineChart>)>
         .iter()
         .map(|figure| (figure.name.clone(), charts(results, figure)))
         .filter(|(_, charts)| charts.len() > 1)
+        .map(|(name, charts)| (name, Picture::Panels(charts)))
         .collect()
 }
 
@@ -86,7 +87,7 @@ fn panel_blocks(results: &RunResults, wanted: &CustomFigure) -> Vec<Block> {
             } else {
                 wanted.name.clone()
             };
-            let title = chart.title.replace('\n', ", ");
+            let title = chart.full_title();
             let caption = format!("{title} ({}).", chart.subtitle.join(" · "));
             figure(&name, caption, chart)
         })
@@ -178,11 +179,11 @@ pub(super) fn charts(results: &RunResults, figure: &CustomFigure) -> Vec<LineCha
             means.extend_from_slice(curve.means());
             chart
                 .lines
-                .extend(curve.into_lines(&line.name, line.category));
+                .extend(curve.into_lines(&line.name, line.category, line.pattern));
         }
         chart.lines.extend(legend_keys);
         if !panel.is_empty() {
-            chart.title = format!("{title}\n{}", label(panel, value));
+            chart.panel = Some(label(panel, value));
         }
         chart.events.extend(omissions.events());
         chart.signs = true;
@@ -296,7 +297,7 @@ fn mark_cut_off<'a>(
 pub(super) fn requests<'a>(description: &'a RunDescription, figure: &CustomFigure) -> &'a [String] {
     let is_swept = (description.points.get(1))
         .is_some_and(|point| point.varied.iter().any(|(label, _)| label == REQUEST));
-    match description.points[0].facts.report().by_request() {
+    match description.points[0].kind_sections().by_request() {
         Some(by_request) if figure.names(REQUEST) && !is_swept => by_request.kinds,
         _ => &[],
     }
@@ -429,18 +430,13 @@ fn line(group: &TrialGroup, series: &[(&str, Vec<&str>)], key: &[usize]) -> Line
         .fold(0, |dashes, ((_, values), index)| {
             dashes * values.len() + index
         });
+    let labels: Vec<String> = series
+        .iter()
+        .map(|(name, _)| label(name, group.get(name)))
+        .collect();
     Line {
-        name: series
-            .iter()
-            .map(|(name, _)| label(name, group.get(name)))
-            .collect::<Vec<_>>()
-            .join(", "),
-        category: if series.len() > 1 {
-            mixed_category(colour, dashes)
-        } else {
-            colour
-        },
-        points: Vec::new(),
+        pattern: (series.len() > 1).then_some(dashes),
+        ..Line::new(labels.join(", "), colour, Vec::new())
     }
 }
 
@@ -465,9 +461,8 @@ fn shorten_legend(lines: &mut Vec<Line>, series: &[(&str, Vec<&str>)]) {
     }
     for (index, value) in dashes.iter().enumerate() {
         keys.push(Line {
-            name: label(second, value),
-            category: mixed_category(NEUTRAL, index),
-            points: Vec::new(),
+            pattern: Some(index),
+            ..Line::new(label(second, value), NEUTRAL, Vec::new())
         });
     }
     lines.extend(keys);

@@ -1,7 +1,7 @@
 //! Selects the figure that stands beside a run's answer.
 
-use longhaul_report::page::{ANSWER_SECTION, Page, PageFigure, SectionFigure};
-use longhaul_report::plot::{LineChart, PageFormat, Picture, panels};
+use longhaul_report::page::{Page, PageFigure};
+use longhaul_report::plot::{LineChart, Picture};
 
 use super::JudgedClaim;
 use super::answer::main_claim;
@@ -13,9 +13,7 @@ use crate::plan::ExpectedResult;
 pub(super) struct MainFigure {
     /// The file name, without directory or extension.
     pub(super) name: String,
-    /// Empty unless the figure has several panels.
-    pub(super) panels: Vec<LineChart>,
-    first: PageFigure,
+    pub(super) picture: Picture,
 }
 
 impl MainFigure {
@@ -61,11 +59,9 @@ impl MainFigure {
         if let Some(figure) = named(figures, &name) {
             return Some(Self {
                 name,
-                panels: Vec::new(),
-                first: figure.clone(),
+                picture: figure.picture.clone(),
             });
         }
-        let first = named(figures, &format!("{name}-1"))?.clone();
         let panels: Vec<LineChart> = (1..=figures.len())
             .map_while(
                 |number| match &named(figures, &format!("{name}-{number}"))?.picture {
@@ -76,23 +72,16 @@ impl MainFigure {
             .collect();
         (!panels.is_empty()).then_some(Self {
             name,
-            panels,
-            first,
+            picture: Picture::Panels(panels),
         })
     }
 
-    /// Draws the figure for the page's first section.
-    pub(super) fn draw(&self) -> SectionFigure {
-        let svg = if self.panels.is_empty() {
-            self.first.picture.svg(PageFormat::default())
-        } else {
-            panels(&self.panels, PageFormat::default())
-        };
-        SectionFigure {
-            section: ANSWER_SECTION,
+    /// Returns the copy that stands beside the answer.
+    pub(super) fn page_figure(&self) -> PageFigure {
+        PageFigure {
             name: format!("main.{}", self.name),
             caption: format!("The main figure, figures/{}.svg.", self.name),
-            svg,
+            picture: self.picture.clone(),
         }
     }
 }

@@ -77,7 +77,7 @@ impl<'a> MainResults<'a> {
 
     /// Selects the headline metrics before the others, and among each those that show a difference.
     fn default_metrics(&self) -> Vec<MetricDescription> {
-        let headlines = self.results.written().facts.report().headlines();
+        let headlines = self.results.written().kind_sections().headlines();
         let mut metrics = self.results.description.metrics.clone();
         metrics.sort_by_cached_key(|metric| {
             let rank = headlines.iter().position(|name| *name == metric.name);

@@ -112,8 +112,8 @@ fn invalidity(results: &RunResults, record: &TrialRecord, metric: &str) -> Optio
     let flaw = results.flaw_of(record, metric);
     let flaw = flaw.filter(|_| results.flaw(point, strategy, metric, topology).is_some());
     flaw.map(|flaw| flaw.to_string()).or_else(|| {
-        let facts = &results.description.points.get(point)?.facts;
-        let absence = facts.report().validity(metric).absence?;
+        let parameters = &results.description.points.get(point)?.report_parameters;
+        let absence = parameters.sections().validity(metric).absence?;
         record.metric(metric).is_none().then(|| absence.to_owned())
     })
 }

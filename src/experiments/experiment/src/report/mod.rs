@@ -82,10 +82,8 @@ use longhaul_core::formats::{VERDICTS, WithFormat};
 use longhaul_core::storage::output_directory;
 use longhaul_formats::{ReadError, ReadOptions};
 use longhaul_report::latex;
-use longhaul_report::page::{DiagramFigure, Page, PageTable, html_with};
-use longhaul_report::plot::{
-    Diagram, LineChart, LinkMap, PageFormat, PlotError, converted, panels,
-};
+use longhaul_report::page::{Block, Page, PageTable, html};
+use longhaul_report::plot::{PageFormat, Picture, PlotError, converted};
 
 /// Pixels per unit in PNGs, enough for print.
 const PNG_SCALE: f32 = 2.0;
@@ -110,16 +108,14 @@ pub struct Report {
     pub page: Page,
     /// Tables to export for use in papers, with their file names.
     tables: Vec<(&'static str, PageTable)>,
-    /// Multi-panel figures with their file names. The page shows their panels separately.
-    panels: Vec<(String, Vec<LineChart>)>,
-    /// Pictures of the links' use, with their file names.
-    maps: Vec<NamedLinkMap>,
-    /// Pictures of failed trials, and the kind's diagram.
-    figures: Vec<DiagramFigure>,
-    main_figure: Option<MainFigure>,
+    /// The pictures that have a file but are not on the page, which shows panels separately.
+    further_pictures: Vec<NamedPicture>,
+    /// The file name of the main figure.
+    main_figure: Option<String>,
 }
 
-type NamedLinkMap = (String, LinkMap);
+/// A picture with its file name.
+type NamedPicture = (String, Picture);
 
 /// Judges a run's claims without building the whole report.
 pub fn judged(
@@ -164,7 +160,7 @@ fn results<'a>(
             .at(&directory.path().join("trials").join(&record.id))
             .into());
     }
-    description.points[0].facts.report().compare(&mut records);
+    description.points[0].kind_sections().compare(&mut records);
     add_metrics_by_request(directory, description, &mut records)?;
     let timed = directory.timed_metrics(&records)?;
     let tcp = directory.tcp_states(&records)?;
@@ -201,7 +197,7 @@ pub fn make(directory: &RunDirectory, description: &RunDescription) -> Result<Re
     let record = conditions(directory)?;
     let results = results(directory, description, record.as_ref())?;
     let judged = verdicts(&results);
-    let (mut page, maps, diagram) = document(directory, &results, &judged, record.as_ref())?;
+    let (mut page, mut further_pictures) = document(directory, &results, &judged, record.as_ref())?;
     let mut summary = terminal_summary::summary(&results, &judged);
     let failures = FailureSummary::read(directory, &results)?;
     let mut notices = Vec::new();
@@ -219,31 +215,39 @@ pub fn make(directory: &RunDirectory, description: &RunDescription) -> Result<Re
         notices.push(capital(&note));
     }
     let main = MainResults::new(&results);
-    page.sections
-        .insert(0, answer::section(&results, &main, &judged, notices));
+    page.answer = Some(answer::section(&results, &main, &judged, notices));
+    further_pictures.extend(figures::with_panels(&results));
+
     let main_figure = MainFigure::select(&page, &results, &main, &judged);
-    let mut panels = figures::with_panels(&results);
-    if let Some(figure) = &main_figure
-        && !figure.panels.is_empty()
-        && panels.iter().all(|(name, _)| *name != figure.name)
+    page.main_figure = main_figure.as_ref().map(MainFigure::page_figure);
+    if let Some(MainFigure { name, picture }) = &main_figure
+        && matches!(picture, Picture::Panels(_))
+        && further_pictures.iter().all(|(other, _)| other != name)
     {
-        panels.push((figure.name.clone(), figure.panels.clone()));
+        further_pictures.push((name.clone(), picture.clone()));
     }
-    let mut pictures = failures.pictures(directory, |id| nodes(directory, description, id));
-    pictures.extend(diagram);
+
+    // These come after the selection, as the picture of one trial answers no question.
+    for figure in failures.pictures(directory, |id| nodes(directory, description, id)) {
+        if failures.matter(&results) {
+            page.sections[0]
+                .blocks
+                .push(Block::Figure(Box::new(figure)));
+        } else {
+            further_pictures.push((figure.name, figure.picture));
+        }
+    }
     Ok(Report {
         summary,
-        figures: pictures,
-        main_figure,
+        further_pictures,
+        main_figure: main_figure.map(|figure| figure.name),
         metrics: metrics_csv::table(&results),
-        panels,
         tables: vec![
             ("results", overview::table(&results, results.written())),
             ("claimed", sweep::table(&results)),
             ("claims", claims::short_table(&judged)),
         ],
         judged,
-        maps,
         page,
     })
 }
@@ -282,8 +286,8 @@ impl Report {
     /// Returns the last lines for a terminal: a published main claim beside its result, and the
     /// path of the main figure in `output`.
     pub fn closing_lines(&self, output: &Path) -> String {
-        let figure = self.main_figure.iter().map(|figure| {
-            let path = output.join(format!("figures/{}.svg", figure.name));
+        let figure = self.main_figure.iter().map(|name| {
+            let path = output.join(format!("figures/{name}.svg"));
             format!("main figure: {}\n", path.display())
         });
         answer::beside_source(&self.judged)
@@ -303,22 +307,10 @@ impl Report {
         };
         write_atomic(&output.join("verdicts.json"), verdicts.to_json().as_bytes())?;
         let figures = self.page.figures();
-        let pictures = figures
-            .iter()
-            .map(|figure| (&figure.name, figure.picture.svg(format)));
-        let maps = self
-            .maps
-            .iter()
-            .map(|(name, map)| (name, Diagram::Links(map.clone()).svg(format)));
-        let attachments = self
-            .figures
-            .iter()
-            .map(|picture| (&picture.name, picture.diagram.svg(format)));
-        for (name, svg) in pictures.chain(maps).chain(attachments).chain(
-            self.panels
-                .iter()
-                .map(|(name, charts)| (name, panels(charts, format))),
-        ) {
+        let on_page = figures.iter().map(|figure| (&figure.name, &figure.picture));
+        let further = self.further_pictures.iter();
+        for (name, picture) in on_page.chain(further.map(|(name, picture)| (name, picture))) {
+            let svg = picture.svg(format);
             for extension in output_directory::picture_extensions() {
                 let picture =
                     converted(&svg, extension, PNG_SCALE).map_err(|error| ReportError::Plot {
@@ -339,11 +331,8 @@ impl Report {
             let file = output.join(format!("tables/{name}.tex"));
             write_atomic(&file, latex(table).as_bytes())?;
         }
-        let mut drawn: Vec<_> = self.figures.iter().map(DiagramFigure::draw).collect();
-        drawn.extend(self.main_figure.as_ref().map(MainFigure::draw));
-        let page = html_with(&self.page, &drawn);
-        write_atomic(&output.join("report.html"), page.as_bytes())?;
-        Ok(figures.len() + self.panels.len() + self.maps.len() + self.figures.len())
+        write_atomic(&output.join("report.html"), html(&self.page).as_bytes())?;
+        Ok(figures.len() + self.further_pictures.len())
     }
 }
 
@@ -363,8 +352,7 @@ fn add_metrics_by_request(
     let mut wanted = BTreeSet::new();
     for (metric, request) in claimed.chain(drawn) {
         let requirement = description.points[0]
-            .facts
-            .report()
+            .kind_sections()
             .validity(metric)
             .requirement;
         let names = requirement
@@ -380,7 +368,7 @@ fn add_metrics_by_request(
         let Some(point) = description.points.get(record.point) else {
             continue;
         };
-        let shown = point.facts.report();
+        let shown = point.kind_sections();
         let Some(by_request) = shown.by_request() else {
             continue;
         };
@@ -401,7 +389,7 @@ fn document(
     results: &RunResults,
     judged: &[JudgedClaim],
     record: Option<&serde_json::Value>,
-) -> Result<(Page, Vec<NamedLinkMap>, Option<DiagramFigure>), ReportError> {
+) -> Result<(Page, Vec<NamedPicture>), ReportError> {
     let mut trials = Vec::new();
     let mut health = Vec::new();
     for record in &results.records {
@@ -424,9 +412,7 @@ fn document(
         plan: &optional(directory, "plan.yaml")?.unwrap_or_default(),
         record,
     });
-    let point = results.written();
-    let diagram = point.facts.report().diagram(point, &trials);
-    Ok((page, shared_links_section::maps(&trials, point), diagram))
+    Ok((page, shared_links_section::maps(&trials, results.written())))
 }
 
 fn trial_tables(

@@ -36,6 +36,7 @@ pub fn picture(
 ) -> LineChart {
     LineChart {
         title: title.to_owned(),
+        panel: None,
         subtitle,
         x,
         y,

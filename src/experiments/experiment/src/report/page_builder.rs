@@ -83,7 +83,9 @@ pub(super) fn page(input: &PageInput) -> Page {
     Page {
         title: description.name.clone(),
         lead,
+        has_contents: true,
         sections,
+        ..Page::default()
     }
 }
 
@@ -103,6 +105,8 @@ fn outcome(input: &PageInput) -> Vec<Section> {
         .into_iter()
         .collect();
     blocks.extend(results(input.results, plotted.results, &headlines));
+    let diagram = point.kind_sections().diagram(point, input.trials);
+    blocks.extend(diagram.map(|figure| Block::Figure(Box::new(figure))));
     let mut sections = Vec::new();
     if !input.results.description.metrics.is_empty() {
         sections.push(section("Results", blocks));
@@ -148,8 +152,7 @@ pub(super) fn versions(results: &RunResults) -> Option<String> {
 fn headlines<'a>(results: &'a RunResults) -> Vec<&'a MetricDescription> {
     results
         .written()
-        .facts
-        .report()
+        .kind_sections()
         .headlines()
         .into_iter()
         .filter_map(|name| results.metric(name))
@@ -209,7 +212,7 @@ fn details(input: &PageInput, plotted: &PlottedResults) -> Vec<Block> {
         return vec![Block::Text(text.to_owned())];
     }
     let point = plotted.results.written();
-    point.facts.report().figures(&FigureInput {
+    point.kind_sections().figures(&FigureInput {
         point,
         trials: plotted.trials,
         matrix: &first.intended,

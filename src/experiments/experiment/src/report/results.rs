@@ -9,7 +9,7 @@ use crate::kind_traits::{FlawLookup, PointDescription, TrialRecord, cells};
 use crate::lab::TcpRecord;
 use crate::plan::{ExpectedResult, TestbedKind, TrialId};
 use crate::plural::counted;
-use crate::run::{MetricDescription, RunDescription, occurrences};
+use crate::run::{MetricDescription, RunDescription};
 use crate::trial_outcome::{MetricDirection, limits};
 use crate::trials::CampaignMetadata;
 use longhaul_report::number;
@@ -247,8 +247,8 @@ impl RunResults<'_> {
         metric: &str,
         topology: Option<usize>,
     ) -> Option<MissingValues> {
-        let facts = &self.description.points.get(point)?.facts;
-        let label = facts.report().validity(metric).absence?;
+        let parameters = &self.description.points.get(point)?.report_parameters;
+        let label = parameters.sections().validity(metric).absence?;
         let values: Vec<&Option<f64>> = self
             .records_for(point, strategy)
             .filter(|record| topology.is_none_or(|topology| record.topology == topology))
@@ -382,23 +382,9 @@ impl RunResults<'_> {
             * self.description.repetitions as usize
     }
 
-    /// Returns each distinct caveat with the number of trials that have it.
-    pub(super) fn trial_caveats(&self) -> Vec<String> {
-        let mut seen = BTreeSet::new();
-        let caveats = self
-            .records
-            .iter()
-            .filter(|record| seen.insert(self.metadata.metadata.original(record.trial_id())))
-            .flat_map(|record| &record.caveats);
-        occurrences(caveats.map(String::as_str))
-            .into_iter()
-            .map(|(caveat, count)| format!("{caveat} ({})", counted(count, "trial")))
-            .collect()
-    }
-
     /// Names the strategies that never moved a service, although their policies are meant to.
     pub(super) fn idle_strategies(&self) -> Option<String> {
-        let kind = self.written().facts.report();
+        let kind = self.written().kind_sections();
         let mut names = Vec::new();
         for (index, strategy) in self.written().strategies.iter().enumerate() {
             let mut records = self
@@ -420,16 +406,6 @@ impl RunResults<'_> {
                 names.join(", ")
             )
         })
-    }
-
-    /// Returns the caveats of the trials and the notes on the whole run.
-    pub(super) fn caveats(&self) -> impl Iterator<Item = String> {
-        self.trial_caveats()
-            .into_iter()
-            .chain(self.idle_strategies())
-            .chain(self.metadata.metadata.notes.iter().cloned())
-            .chain(self.loss_notes())
-            .chain(self.idle_axes())
     }
 
     /// Returns `true` if the trials have seen enough late requests or packets to limit verdicts.

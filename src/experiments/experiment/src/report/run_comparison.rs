@@ -214,7 +214,7 @@ fn choose_metrics<'a>(
         .filter(|metric| has_metric(new, metric))
         .collect();
     if names.is_empty() {
-        let headlines = old.written().facts.report().headlines();
+        let headlines = old.written().kind_sections().headlines();
         let mut all: Vec<_> = old.description.metrics.iter().collect();
         all.sort_by_key(|metric| {
             headlines

@@ -7,7 +7,7 @@ use crate::kind_traits::{PointDescription, TrialTables};
 use crate::lab::{EventTimingRow, LinkTrafficRow};
 use longhaul_report::number;
 use longhaul_report::page::{Block, Cell, CellStyle, Section};
-use longhaul_report::plot::{Axis, Line, LinePoint, LinkDirection, LinkMap};
+use longhaul_report::plot::{Axis, Line, LinePoint, LinkDirection, LinkMap, Picture};
 
 /// Maximum number of trials that are shown, of directions in each table, and of those plotted.
 const MAX_TRIALS: usize = 8;
@@ -141,7 +141,7 @@ fn shown<'a>(
 }
 
 /// Returns the pictures of the links' use, each with its file name.
-pub(super) fn maps(trials: &[TrialTables], point: &PointDescription) -> Vec<(String, LinkMap)> {
+pub(super) fn maps(trials: &[TrialTables], point: &PointDescription) -> Vec<(String, Picture)> {
     let maps = shown(trials, point).into_iter().map(|traffic| {
         let mut directions: Vec<LinkDirection> = traffic
             .directions
@@ -166,7 +166,7 @@ pub(super) fn maps(trials: &[TrialTables], point: &PointDescription) -> Vec<(Str
             quantity: "utilization".to_owned(),
             directions,
         };
-        (map_name(&traffic), map)
+        (map_name(&traffic), Picture::Links(map))
     });
     maps.collect()
 }
@@ -272,11 +272,7 @@ fn over_time(
             .directions
             .iter()
             .find(|direction| direction.name() == name)?;
-        Some(Line {
-            name: one.name.clone(),
-            category,
-            points: direction.points(*value),
-        })
+        Some(Line::new(&one.name, category, direction.points(*value)))
     });
     let lines: Vec<Line> = lines.collect();
     let heights = tops(&lines);

@@ -310,7 +310,7 @@ pub(super) fn table(results: &RunResults) -> PageTable {
     };
     let mut metrics: Vec<_> = description.metrics.iter().filter(is_claimed).collect();
     if metrics.is_empty() {
-        let headlines = results.written().facts.report().headlines();
+        let headlines = results.written().kind_sections().headlines();
         metrics.extend(headlines.iter().find_map(|name| results.metric(name)));
     }
     let strategies = &results.written().strategies;

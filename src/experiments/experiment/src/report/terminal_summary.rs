@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use crate::kind_traits::TrialRecord;
-use crate::lab::LATE_PACKETS_CAVEAT;
 use crate::plural::counted;
 use crate::run::list_trials;
 use longhaul_core::message::{Message, Role};
@@ -271,12 +270,7 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
     );
     brief.extend(simulation_comparison::line(results).map(Message::result));
     brief.extend(results.busy_caveat(&main.metrics).map(Message::note));
-    for caveat in results.caveats() {
-        // A millisecond is an absolute threshold, which says little by itself.
-        if !caveat.contains(LATE_PACKETS_CAVEAT) || results.has_overload() {
-            brief.push(Message::note(OneLine(caveat)));
-        }
-    }
+    brief.extend(results.brief_caveats().map(OneLine).map(Message::note));
     TerminalSummary {
         head,
         claims,

@@ -185,8 +185,8 @@ impl RunResults<'_> {
     /// Returns a metric's requirement, and the share by which a trial misses it.
     fn shortfall(&self, record: &TrialRecord, key: &str) -> Option<(Requirement, f64)> {
         let (metric, request) = split_key(key);
-        let facts = &self.description.points.get(record.point)?.facts;
-        let requirement = facts.report().validity(metric).requirement?;
+        let parameters = &self.description.points.get(record.point)?.report_parameters;
+        let requirement = parameters.sections().validity(metric).requirement?;
         let share = match (requirement, requirement.metric()) {
             (_, Some(name)) => requirement.shortfall(record.metric(&format!("{name}{request}"))?),
             (Requirement::AllTrials, _) => self.metadata.missing,

@@ -93,7 +93,7 @@ impl TrialCurve {
     }
 
     /// Returns the named line through the valid means, and the layers behind it.
-    pub fn into_lines(self, name: &str, category: usize) -> Vec<Line> {
+    pub fn into_lines(self, name: &str, category: usize, pattern: Option<usize>) -> Vec<Line> {
         let mut layers = vec![
             (name, MarkStyle::Plain, self.valid),
             ("", MarkStyle::Trials, self.trials),
@@ -103,7 +103,9 @@ impl TrialCurve {
         }
         let lines = layers.into_iter().map(|(name, style, points)| Line {
             name: name.to_owned(),
-            category: style.category(category),
+            category,
+            pattern,
+            style,
             points,
         });
         lines.collect()
@@ -112,13 +114,9 @@ impl TrialCurve {
 
 /// Returns an unlabelled bar for the mean of `values`, with the trials and their range.
 pub fn trial_bar(category: usize, values: &TrialValues, is_valid: bool) -> Bar {
-    let style = if is_valid {
-        MarkStyle::Plain
-    } else {
-        MarkStyle::Invalid
-    };
     Bar {
-        category: style.category(category),
+        category,
+        is_valid,
         value: values.estimate().map(|estimate| estimate.mean),
         interval: values.range(),
         dots: values.values(),

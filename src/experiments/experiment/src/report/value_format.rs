@@ -55,6 +55,8 @@ impl MetricDescription {
             MetricUnit::MegabitsPerSecond => " Mbit/s",
             MetricUnit::GigabitsPerSecond => " Gbit/s",
             MetricUnit::KilobyteMilliseconds => " KB·ms",
+            MetricUnit::Joules => " J",
+            MetricUnit::Micrograms => " µg",
         }
     }
 
@@ -64,7 +66,10 @@ impl MetricDescription {
         let (usual, max) = match self.unit {
             MetricUnit::Share => (1, 2),
             MetricUnit::Index => (3, 3),
-            MetricUnit::Factor | MetricUnit::Seconds | MetricUnit::GigabitsPerSecond => (2, 3),
+            MetricUnit::Factor
+            | MetricUnit::Joules
+            | MetricUnit::Seconds
+            | MetricUnit::GigabitsPerSecond => (2, 3),
             MetricUnit::Milliseconds
             | MetricUnit::PerSecond
             | MetricUnit::KilobitsPerSecond
@@ -72,7 +77,10 @@ impl MetricDescription {
             | MetricUnit::Kilobytes
             | MetricUnit::Megabytes => (1, 3),
             MetricUnit::KilobyteMilliseconds => (0, 3),
-            MetricUnit::Count | MetricUnit::Bytes | MetricUnit::BitsPerSecond => (0, 1),
+            MetricUnit::Count
+            | MetricUnit::Micrograms
+            | MetricUnit::Bytes
+            | MetricUnit::BitsPerSecond => (0, 1),
         };
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // clamped
         match half
@@ -87,8 +95,9 @@ impl MetricDescription {
     pub(crate) fn value(&self, value: f64) -> String {
         // Show two digits of a time that would round to zero.
         let small = self.unit == MetricUnit::Milliseconds && value > 0.0 && value < 0.1;
-        let is_fraction =
-            self.unit == MetricUnit::Count && value.abs() < 10.0 && value.fract() != 0.0;
+        let is_fraction = matches!(self.unit, MetricUnit::Count | MetricUnit::Micrograms)
+            && value.abs() < 10.0
+            && value.fract() != 0.0;
         // Calls without sizes have small costs, which need three digits to differ.
         let is_small_cost = self.unit == MetricUnit::KilobyteMilliseconds && value.abs() < 100.0;
         let decimals = if is_fraction {

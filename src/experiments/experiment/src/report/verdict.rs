@@ -4,6 +4,7 @@
 mod combine_sweep_points;
 mod combine_topologies;
 mod compare;
+mod evidence;
 mod expectation_text;
 mod invariant;
 pub(super) mod judgement;
@@ -16,18 +17,18 @@ use serde::Serialize;
 use crate::plan::{Claim, ClaimSource, ExpectedResult, MAX_REPETITIONS, SweepPointSelection};
 use crate::plural::counted;
 use crate::run::{MetricDescription, occurrences};
-use crate::trial_outcome::{caveat_subject, limits};
+use crate::trial_outcome::{CaveatSubject, limits};
 use longhaul_report::statistics::{DistributionAssumption, IntervalMethod, MIN_TOPOLOGIES};
 
 use self::combine_sweep_points::{at_best_point, name_exceptions, over_points};
 use self::combine_topologies::{SampleGrowth, over_topologies};
+use self::evidence::Evidence;
 use self::expectation_text::{expected, values_in_words};
 use self::judgement::{JudgedPoint, Verdict, VerdictWithEvidence};
 use super::results::RunResults;
 use super::trial_counts::TrialCounts;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct JudgedClaim {
     /// Short name of the claim.
     pub id: Option<String>,
@@ -40,8 +41,8 @@ pub struct JudgedClaim {
     /// How this experiment differs from the published one.
     pub deviation: Option<String>,
     pub expected: String,
-    /// The observed value as text, with the sample size.
-    pub seen: String,
+    /// The observed value, with the sample size.
+    pub seen: Evidence,
     pub verdict: Verdict,
     /// The conditions under which the verdict's risk is at most 5 %.
     pub assumes: BTreeSet<DistributionAssumption>,
@@ -65,15 +66,30 @@ pub struct JudgedClaim {
 impl JudgedClaim {
     /// Returns the observed value with the assumptions and advice, for a table cell.
     pub(crate) fn evidence(&self) -> String {
-        let mut parts = vec![self.seen.clone()];
-        parts.extend(
-            self.assumes
-                .iter()
-                .map(|assumption| format!("assumes {}", assumption.name())),
-        );
-        parts.extend(self.caution.clone());
-        parts.extend(self.needs.iter().map(|needs| format!("needs {needs}")));
+        let mut parts = vec![self.seen.to_string()];
+        parts.extend(self.conditions());
         parts.join("; ")
+    }
+
+    /// Returns the [`evidence`](Self::evidence) with a line for each finding, and one for the
+    /// assumptions.
+    pub(crate) fn evidence_lines(&self) -> Vec<String> {
+        let mut lines = self.seen.lines();
+        let mut last = Vec::new();
+        if self.assumes.is_empty() {
+            last.extend(lines.pop());
+        }
+        last.extend(self.conditions());
+        lines.push(last.join("; "));
+        lines
+    }
+
+    fn conditions(&self) -> impl Iterator<Item = String> {
+        let assumptions = self.assumes.iter();
+        assumptions
+            .map(|assumption| format!("assumes {}", assumption.name()))
+            .chain(self.caution.clone())
+            .chain(self.needs.iter().map(|needs| format!("needs {needs}")))
     }
 }
 
@@ -144,10 +160,10 @@ pub(super) fn judge(claim: &Claim, results: &RunResults) -> JudgedClaim {
     } = verdict.trials;
     let mut seen = verdict.seen;
     if retried > 0 {
-        seen = format!(
-            "{seen}; {retried} of {} succeeded only when run again",
+        seen.push_str(&format!(
+            "; {retried} of {} succeeded only when run again",
             counted(planned, "trial")
-        );
+        ));
     }
     let mut assumes = verdict.assumes;
     // A violation of an invariant is a fact, which no further trial can change.
@@ -187,7 +203,6 @@ pub(super) fn judge(claim: &Claim, results: &RunResults) -> JudgedClaim {
 /// Returns the first caveats that the trials of a claim have about its metric.
 fn metric_caveats(claim: &Claim, metric: &MetricDescription, results: &RunResults) -> Vec<String> {
     const MAX_CAVEATS: usize = 2;
-    let subject = caveat_subject(&metric.name, &metric.what);
     let points = selected_points(claim, results);
     let caveats = results
         .records
@@ -201,18 +216,17 @@ fn metric_caveats(claim: &Claim, metric: &MetricDescription, results: &RunResult
                     .get(record.strategy)
                     .is_some_and(|strategy| involves(claim, &strategy.name))
         })
-        .flat_map(|record| &record.caveats)
-        .filter_map(|caveat| caveat.strip_prefix(&subject));
+        .flat_map(|record| &record.caveat_subjects)
+        .filter_map(|(_, subject)| match subject {
+            CaveatSubject::Metric { name, finding } if *name == metric.name => {
+                Some(finding.as_str())
+            }
+            _ => None,
+        });
     occurrences(caveats)
         .into_iter()
         .take(MAX_CAVEATS)
-        .map(|(text, count)| {
-            format!(
-                "in {}, the metric{}",
-                counted(count, "trial"),
-                text.trim_end_matches('.')
-            )
-        })
+        .map(|(finding, count)| format!("in {}, the metric {finding}", counted(count, "trial")))
         .collect()
 }
 
@@ -448,6 +462,8 @@ fn find(
     if plain.verdict == widened.verdict && pairs.all(|(one, other)| one.verdict == other.verdict) {
         return plain;
     }
-    widened.seen += "; the intervals are widened for the number of points";
+    widened
+        .seen
+        .push_str("; the intervals are widened for the number of points");
     widened
 }

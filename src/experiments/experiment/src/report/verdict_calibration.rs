@@ -122,7 +122,7 @@ fn description(
             })
             .collect(),
         setting: Vec::new(),
-        facts: ReportParameters::from_report("calibration", EmptyKindReport),
+        report_parameters: ReportParameters::new("calibration", EmptyKindReport),
     });
     RunDescription {
         repetitions,

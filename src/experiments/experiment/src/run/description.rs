@@ -248,9 +248,9 @@ impl PointDescription {
             strategies: strategies.collect(),
             setting: tcp
                 .chain(options.into_iter().flat_map(TestbedOptions::fields))
-                .chain(point.scenario.words())
+                .chain(point.scenario.describe())
                 .collect(),
-            facts: point.scenario.facts(),
+            report_parameters: point.scenario.report_parameters(),
         }
     }
 }

@@ -263,6 +263,7 @@ impl RunDirectory {
                 .map(|(name, value)| (name.clone(), value.is_finite().then_some(*value)))
                 .collect(),
             caveats: outcome.caveats.clone(),
+            caveat_subjects: outcome.caveat_subjects.clone(),
             tables: tables.map(|table| table.name.clone()).collect(),
             program: self.program_hash(trial),
             digest: self.metadata.digest(id),

@@ -43,7 +43,7 @@ impl InputDigests {
         plan: &Plan,
         platform: &ExecutionPlatform,
     ) -> Result<Self, DirectoryError> {
-        let mut all = Self::mentioned(plan);
+        let mut all = Self::dependencies(plan);
         // Other machines have their own programs, which are looked up there.
         if plan.testbed.is_remote() || platform.is_job {
             all.programs.clear();
@@ -74,7 +74,7 @@ impl InputDigests {
 
     /// Returns the files that a plan's commands name.
     pub(super) fn named_files(plan: &Plan) -> Result<Vec<PathBuf>, DirectoryError> {
-        files(&plan.folder, &Self::mentioned(plan))
+        files(&plan.folder, &Self::dependencies(plan))
     }
 
     /// Checks that the files that a plan's commands name exist below its folder.
@@ -82,11 +82,11 @@ impl InputDigests {
         Self::named_files(plan).map(drop)
     }
 
-    fn mentioned(plan: &Plan) -> CommandDependencies {
+    fn dependencies(plan: &Plan) -> CommandDependencies {
         let mut all = CommandDependencies::default();
         for point in &plan.points {
             for strategy in &point.strategies {
-                let own = point.scenario.mentioned(strategy);
+                let own = point.scenario.dependencies(strategy);
                 all.files.extend(own.files);
                 all.needed.extend(own.needed);
                 all.programs.extend(own.programs);

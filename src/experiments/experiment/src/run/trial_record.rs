@@ -26,6 +26,7 @@ pub(super) fn read(
     {
         return Err(UnusableFolderReason::OtherInputs.at(folder));
     }
+    migrate::caveat_subjects(&mut record);
     let clock = folder.join(CLOCK);
     if clock.exists() {
         record

@@ -65,8 +65,8 @@ pub(super) fn plan(
         errors.take(testbed_checks::check_clock(document, testbed, scale));
     }
     let written = text.point(read, &mut errors);
-    let facts = written.scenario.as_deref().map(Scenario::facts);
-    let names = text.names(&written, facts.as_ref());
+    let parameters = written.scenario.as_deref().map(Scenario::report_parameters);
+    let names = text.names(&written, parameters.as_ref());
     let claims = document
         .claims
         .iter()

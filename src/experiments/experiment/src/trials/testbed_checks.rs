@@ -72,10 +72,10 @@ pub(super) fn check(document: &PlanDocument, plan: &Plan) -> Result<(), LocatedP
             let checked = point.scenario.check(strategy);
             checked.map_err(|problem| (strategies.unwrap_or_default(), problem))?;
         }
-        if let Some(why) = point.scenario.refusal(plan.testbed.labels()) {
+        if let Some(why) = point.scenario.unsupported(plan.testbed.labels()) {
             return Err((testbed, PlanErrorKind::Unplayable(why)));
         }
-        let refusal = point.scenario.refusal(TestbedKind::Simulation.labels());
+        let refusal = point.scenario.unsupported(TestbedKind::Simulation.labels());
         if let (Some(at), Some(_)) = (&document.cross_check, refusal) {
             return Err((at.spot, PlanErrorKind::NotCompared));
         }
@@ -93,7 +93,10 @@ pub(super) fn check(document: &PlanDocument, plan: &Plan) -> Result<(), LocatedP
 }
 
 fn check_point(point: &SweepPoint, scale: TimeScale) -> Result<(), PlanErrorKind> {
-    let live = point.scenario.live().ok_or(PlanErrorKind::Computed)?;
+    let live = point
+        .scenario
+        .real_processes()
+        .ok_or(PlanErrorKind::Computed)?;
     live.check(scale)?;
     for strategy in &point.strategies {
         scale

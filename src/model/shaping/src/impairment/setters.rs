@@ -1,7 +1,7 @@
 //! Builder-style setters of an [`Impairment`].
 
 use super::{CorrelatedProbability, Impairment, Jitter, ReorderSettings};
-use crate::{AccessLink, DeliveryTimes, LossModel, QueueConfig};
+use crate::{AccessLink, LossModel, QueueConfig};
 use longhaul_core::units::{Delay, Rate, Span};
 
 impl Impairment {
@@ -60,11 +60,6 @@ impl Impairment {
     #[must_use]
     pub fn with_queue(self, queue: Option<QueueConfig>) -> Self {
         Self { queue, ..self }
-    }
-
-    #[must_use]
-    pub fn with_deliveries(self, deliveries: Option<DeliveryTimes>) -> Self {
-        Self { deliveries, ..self }
     }
 
     #[must_use]

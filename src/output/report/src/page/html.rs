@@ -2,83 +2,18 @@
 
 use std::fmt::{Display, Write};
 
-use super::{Attachment, Block, Cell, CellStyle, Page, PageTable, Section};
-use crate::plot::{Diagram, EscapedXml, PageFormat};
+use super::{Block, Cell, CellStyle, ListItem, Page, PageFigure, PageTable, Section};
+use crate::plot::{EscapedXml, PageFormat};
 
 /// The style sheet, with light, dark and print variants.
 const STYLE: &str = include_str!("style.css");
 
-/// Title of a first section that precedes the table of contents and has its picture at its side.
-/// The first line of the page's lead is then styled as the question.
-pub const ANSWER_SECTION: &str = "Answer";
-
 /// Renders `page` as HTML.
 pub fn html(page: &Page) -> String {
-    html_with(page, &[])
-}
-
-/// A picture that is drawn already, and that ends a section of a page.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SectionFigure {
-    /// The title of the section.
-    pub section: &'static str,
-    /// The file name, without directory or extension.
-    pub name: String,
-    pub caption: String,
-    pub svg: String,
-}
-
-/// A diagram that ends a section of a page.
-#[derive(Debug, Clone, PartialEq)]
-pub struct DiagramFigure {
-    /// The title of the section.
-    pub section: &'static str,
-    /// The file name, without directory or extension.
-    pub name: String,
-    pub caption: String,
-    pub diagram: Diagram,
-}
-
-impl DiagramFigure {
-    /// Draws the diagram for the page.
-    pub fn draw(&self) -> SectionFigure {
-        SectionFigure {
-            section: self.section,
-            name: self.name.clone(),
-            caption: self.caption.clone(),
-            svg: self.diagram.svg(PageFormat::default()),
-        }
-    }
-}
-
-/// Renders `page` as HTML, with further pictures.
-pub fn html_with(page: &Page, figures: &[SectionFigure]) -> String {
     let mut writer = HtmlWriter::default();
-    writer.page(page, figures);
+    writer.page(page);
     writer.text
 }
-
-/// Renders `page` as HTML without a table of contents. Each attachment ends its section.
-pub(crate) fn html_with_attachments(page: &Page, attachments: &[(&str, Attachment)]) -> String {
-    let mut writer = HtmlWriter::default();
-    writer.header(page);
-
-    for (number, section) in (1..).zip(&page.sections) {
-        writer.put(format_args!("<section aria-labelledby=\"s{number}\">"));
-        writer.section_body(number, section);
-        for (title, attachment) in attachments {
-            if *title == section.title {
-                writer.put(attachment);
-            }
-        }
-        writer.put("</section>");
-    }
-
-    writer.put(FOOTER);
-    writer.text
-}
-
-const FOOTER: &str = "</main>\n</body>\n</html>";
 
 /// Maximum length of a mean with its range. A longer cell has remarks, and may wrap.
 const MAX_UNBROKEN: usize = 28;
@@ -115,31 +50,35 @@ impl HtmlWriter {
         self.put("</header>\n<main>");
     }
 
-    fn page(&mut self, page: &Page, figures: &[SectionFigure]) {
+    fn page(&mut self, page: &Page) {
         self.header(page);
-        let mut sections = (1..).zip(&page.sections).peekable();
-        if let Some((_, answer)) = sections.next_if(|(_, first)| first.title == ANSWER_SECTION) {
+        if let Some(answer) = &page.answer {
             self.put("<section class=\"answer\" aria-labelledby=\"s1\">");
-            self.attachments(answer, figures);
+            if let Some(figure) = &page.main_figure {
+                self.figure(figure);
+            }
             self.section_body(1, answer);
             self.put("</section>");
         }
+        if page.has_contents {
+            self.contents(page);
+        }
+        let first = 1 + usize::from(page.answer.is_some());
+        for (number, section) in (first..).zip(&page.sections) {
+            self.put(format_args!("<section aria-labelledby=\"s{number}\">"));
+            self.section_body(number, section);
+            self.put("</section>");
+        }
+        self.put("</main>\n</body>\n</html>");
+    }
+
+    fn contents(&mut self, page: &Page) {
         self.put("<nav aria-label=\"Contents\">\n<ol>");
-        let titles = page
-            .sections
-            .iter()
-            .map(|section| EscapedXml(&section.title));
-        for (number, title) in (1..).zip(titles) {
+        for (number, section) in (1..).zip(page.all_sections()) {
+            let title = EscapedXml(&section.title);
             self.put(format_args!("<li><a href=\"#s{number}\">{title}</a></li>"));
         }
         self.put("</ol>\n</nav>");
-        for (number, section) in sections {
-            self.put(format_args!("<section aria-labelledby=\"s{number}\">"));
-            self.section_body(number, section);
-            self.attachments(section, figures);
-            self.put("</section>");
-        }
-        self.put(FOOTER);
     }
 
     fn section_body(&mut self, number: usize, section: &Section) {
@@ -147,14 +86,6 @@ impl HtmlWriter {
         self.put(format_args!("<h2 id=\"s{number}\">{title}</h2>"));
         for block in &section.blocks {
             self.block(block);
-        }
-    }
-
-    fn attachments(&mut self, section: &Section, figures: &[SectionFigure]) {
-        for attachment in figures {
-            if attachment.section == section.title {
-                self.figure(&attachment.name, &attachment.caption, &attachment.svg);
-            }
         }
     }
 
@@ -172,6 +103,11 @@ impl HtmlWriter {
                 }
                 self.put("</ul>");
             }
+            Block::Links(items) => self.links(items),
+            Block::Graphs(svg) => self.put(format_args!(
+                "<figure>\n<div class=\"scroll\" role=\"region\" tabindex=\"0\" \
+                 aria-label=\"Graphs\">\n{svg}</div>\n</figure>"
+            )),
             Block::Code(text) => {
                 // Escaped text has no line breaks.
                 let lines = text
@@ -182,10 +118,7 @@ impl HtmlWriter {
                 self.put(format_args!("<pre><code>{lines}</code></pre>"));
             }
             Block::Table(table) => self.table(table),
-            Block::Figure(figure) => {
-                let svg = figure.picture.svg(PageFormat::default());
-                self.figure(&figure.name, &figure.caption, &svg);
-            }
+            Block::Figure(figure) => self.figure(figure),
             Block::Fold(title, blocks) => {
                 let title = EscapedXml(title);
                 self.put(format_args!("<details>\n<summary>{title}</summary>"));
@@ -197,6 +130,27 @@ impl HtmlWriter {
                 self.put("</details>");
             }
         }
+    }
+
+    fn links(&mut self, items: &[ListItem]) {
+        if items.is_empty() {
+            return;
+        }
+
+        self.put("<ul class=\"links\">");
+        for item in items {
+            let class = if item.is_alarm {
+                " class=\"alarm\""
+            } else {
+                ""
+            };
+            let text = prose(&item.text);
+            match item.target.as_deref().map(EscapedXml) {
+                Some(id) => self.put(format_args!("<li{class}><a href=\"#{id}\">{text}</a></li>")),
+                None => self.put(format_args!("<li{class}>{text}</li>")),
+            }
+        }
+        self.put("</ul>");
     }
 
     fn table(&mut self, table: &PageTable) {
@@ -241,12 +195,13 @@ impl HtmlWriter {
         self.put("</tbody>\n</table>\n</div>");
     }
 
-    fn figure(&mut self, name: &str, caption: &str, svg: &str) {
+    fn figure(&mut self, figure: &PageFigure) {
         self.figures += 1;
         let number = self.figures;
-        let name = EscapedXml(name);
-        let caption = EscapedXml(caption);
-        let svg = prefix_ids(svg, &format!("f{number}-"));
+        let name = EscapedXml(&figure.name);
+        let caption = EscapedXml(&figure.caption);
+        let svg = figure.picture.svg(PageFormat::default());
+        let svg = prefix_ids(&svg, &format!("f{number}-"));
         let label = if self.is_folded {
             "Figure".to_owned()
         } else {
@@ -274,7 +229,7 @@ fn content(cell: &Cell) -> String {
 }
 
 /// Escapes text, keeping each percent sign on the same line as its number.
-pub(super) fn prose(text: &str) -> String {
+fn prose(text: &str) -> String {
     EscapedXml(text).to_string().replace(" %", "\u{a0}%")
 }
 
@@ -333,6 +288,11 @@ mod tests {
             Block::Text(strange.to_owned()),
             Block::Notice(strange.to_owned()),
             Block::List(vec![strange.to_owned()]),
+            Block::Links(vec![ListItem {
+                text: strange.to_owned(),
+                target: Some(strange.to_owned()),
+                is_alarm: true,
+            }]),
             Block::Code(format!("a\n{strange}")),
             Block::Table(table),
             figure_block(strange, &grid),
@@ -345,7 +305,9 @@ mod tests {
         Page {
             title: strange.to_owned(),
             lead: vec![strange.to_owned()],
+            has_contents: true,
             sections: vec![section],
+            ..Page::default()
         }
     }
 
@@ -354,7 +316,7 @@ mod tests {
     }
 
     fn figure_block(caption: &str, grid: &GridChart) -> Block {
-        Block::Figure(Box::new(super::super::PageFigure {
+        Block::Figure(Box::new(PageFigure {
             name: "bars".to_owned(),
             caption: caption.to_owned(),
             picture: grid.clone().into(),

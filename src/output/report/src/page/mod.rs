@@ -1,22 +1,24 @@
 //! A report as a single self-contained HTML page without scripts. All text is escaped, and the page
 //! is also well-formed XML.
 
-mod attachments;
 mod html;
 
 use crate::plot::Picture;
 
-pub(crate) use attachments::{Attachment, ListItem};
 pub use html::html;
-pub(crate) use html::html_with_attachments;
-pub use html::{ANSWER_SECTION, DiagramFigure, SectionFigure, html_with};
 
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Page {
     pub title: String,
     /// Introductory lines shown below the title.
     pub lead: Vec<String>,
-    /// The sections, which the table of contents lists.
+    /// A first section that precedes the table of contents. The first line of the lead is then
+    /// styled as the question.
+    pub answer: Option<Section>,
+    /// A copy of a figure, which stands beside the answer.
+    pub main_figure: Option<PageFigure>,
+    /// True if a table of contents lists the sections.
+    pub has_contents: bool,
     pub sections: Vec<Section>,
 }
 
@@ -35,12 +37,24 @@ pub enum Block {
     /// A highlighted paragraph.
     Notice(String),
     List(Vec<String>),
+    /// A list whose items link to other parts of the page.
+    Links(Vec<ListItem>),
     /// Preformatted text.
     Code(String),
     Table(PageTable),
     Figure(Box<PageFigure>),
+    /// An SVG picture without a caption, whose IDs are link targets and unique within the page.
+    Graphs(String),
     /// Content that is collapsed on screen. It is printed only if the reader has expanded it.
     Fold(String, Vec<Block>),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListItem {
+    pub text: String,
+    /// The ID of the element that the item links to.
+    pub target: Option<String>,
+    pub is_alarm: bool,
 }
 
 /// A table; the first cell of each row is its heading.
@@ -107,7 +121,11 @@ pub struct PageFigure {
 }
 
 impl Page {
-    /// Returns all figures in page order.
+    fn all_sections(&self) -> impl Iterator<Item = &Section> {
+        self.answer.iter().chain(&self.sections)
+    }
+
+    /// Returns the figures of all sections in page order.
     pub fn figures(&self) -> Vec<&PageFigure> {
         fn collect<'a>(blocks: &'a [Block], found: &mut Vec<&'a PageFigure>) {
             for block in blocks {
@@ -119,8 +137,7 @@ impl Page {
             }
         }
         let mut found = Vec::new();
-        self.sections
-            .iter()
+        self.all_sections()
             .for_each(|section| collect(&section.blocks, &mut found));
         found
     }

@@ -6,7 +6,6 @@ use super::chart_frame::{ChartFrame, sides};
 use super::legend::{LegendSymbol, areas};
 use super::svg::{GREY, INK, Point, SvgNumber, SvgWriter, TICK, TICK_SIZE};
 use super::text_layout::{width, words_fit, wrap};
-use super::trial_marks::MarkStyle;
 use super::{PageFormat, ThresholdLine};
 use crate::palette::category;
 
@@ -44,6 +43,8 @@ pub struct Bar {
     pub category: usize,
     /// The bar's height; `None` if there is no value.
     pub value: Option<f64>,
+    /// False for an invalid mean, which is drawn hollow.
+    pub is_valid: bool,
     /// The ends of the error bar.
     pub interval: Option<(f64, f64)>,
     pub dots: Vec<f64>,
@@ -60,11 +61,6 @@ impl Bar {
     }
 }
 
-/// Renders the chart as SVG at the default page size.
-pub fn bars(picture: &BarChart) -> String {
-    picture.draw(PageFormat::default())
-}
-
 impl BarChart {
     pub(super) fn draw(&self, format: PageFormat) -> String {
         let height = format.height(PLOT_HEIGHT);
@@ -73,14 +69,12 @@ impl BarChart {
             sides(&self.y, height, format),
         );
         let mut bars = self.groups.iter().flat_map(|group| &group.bars);
-        let invalid_key = bars
-            .any(|bar| MarkStyle::split(bar.category).0 == MarkStyle::Invalid)
-            .then(|| {
-                (
-                    LegendSymbol::Area("none".to_owned()),
-                    "invalid mean".to_owned(),
-                )
-            });
+        let invalid_key = bars.any(|bar| !bar.is_valid).then(|| {
+            (
+                LegendSymbol::Area("none".to_owned()),
+                "invalid mean".to_owned(),
+            )
+        });
         let (mut svg, area) = ChartFrame {
             format,
             title: &self.title,
@@ -179,12 +173,11 @@ fn draw_bar(svg: &mut SvgWriter, area: &PlotArea, bar: &Bar, (x, bar_width): Poi
     };
     let top = area.y(value);
     let gap = (bar_width * 0.06).min(2.0);
-    let (style, number) = MarkStyle::split(bar.category);
-    let colour = category(number);
-    let paint = if style == MarkStyle::Invalid {
-        format!("fill=\"none\" stroke=\"{colour}\" stroke-width=\"1.5\"")
-    } else {
+    let colour = category(bar.category);
+    let paint = if bar.is_valid {
         format!("fill=\"{colour}\"")
+    } else {
+        format!("fill=\"none\" stroke=\"{colour}\" stroke-width=\"1.5\"")
     };
     let size = (bar_width - 2.0 * gap, area.bottom - top);
     svg.rect((x + gap, top), size, format_args!("class=\"bar\" {paint}"));

@@ -39,11 +39,6 @@ pub struct BoxSeries {
     pub values: Vec<f64>,
 }
 
-/// Renders the chart as SVG at the default page size.
-pub fn boxes(picture: &BoxPlot) -> String {
-    picture.draw(PageFormat::default())
-}
-
 impl BoxPlot {
     pub(super) fn draw(&self, format: PageFormat) -> String {
         let height = format.height(PLOT_HEIGHT);

@@ -93,15 +93,13 @@ pub fn error_cdf(cdf: &ErrorCdf) -> String {
             ("all probes", 0, &cdf.probes, dkw(cdf.probes.len())),
             ("path medians", 4, &cdf.medians, 0.0),
         ] {
-            all.push(Line {
-                name: format!("{name} (n = {})", thousands(values.len())),
-                category,
-                points: steps(values, ends, half),
-            });
+            let name = format!("{name} (n = {})", thousands(values.len()));
+            all.push(Line::new(name, category, steps(values, ends, half)));
         }
     }
     lines(&LineChart {
         title: cdf.title.clone(),
+        panel: None,
         subtitle: subtitle(cdf, ends),
         x: Axis {
             title: title.to_owned(),

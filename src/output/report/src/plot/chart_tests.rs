@@ -24,11 +24,12 @@ fn wave(index: usize, category: usize) -> f64 {
 }
 
 fn some_line((category, name): (usize, &&str)) -> Line {
-    Line {
-        name: (*name).to_owned(),
-        category,
-        points: (0..300).map(|index| wave_point(category, index)).collect(),
-    }
+    let points = (0..300).map(|index| wave_point(category, index));
+    Line::new(*name, category, points.collect())
+}
+
+fn draw(chart: impl Into<Picture>) -> String {
+    chart.into().svg(PageFormat::default())
 }
 
 fn wave_point(category: usize, index: usize) -> LinePoint {
@@ -43,6 +44,7 @@ fn wave_point(category: usize, index: usize) -> LinePoint {
 fn some_lines() -> LineChart {
     LineChart {
         title: "Requests answered in time".to_owned(),
+        panel: None,
         subtitle: words(&["mean over 5 repetitions", "band: 95 % interval of the mean"]),
         x: Axis::over("time since the start of the run (s)", [0.0, 300.0]),
         y: Axis::percent("answered in time, rolling 10 s"),
@@ -65,6 +67,7 @@ fn bar(index: usize, category: usize) -> Bar {
     Bar {
         category,
         value: (index != 3).then_some(value),
+        is_valid: true,
         interval: Some((value - 0.04, value + 0.04)),
         dots: (0..5)
             .map(|dot| value + f64::from(dot) / 50.0 - 0.04)
@@ -218,16 +221,16 @@ fn pictures() -> Vec<(&'static str, String)> {
         ("chart-lines", lines(&some_lines())),
         ("chart-lines-log", lines(&with_x(log, true))),
         ("chart-lines-steps", lines(&with_x(steps, false))),
-        ("chart-bars", bars(&some_bars(6, 1))),
-        ("chart-bars-grouped", bars(&some_bars(10, 6))),
-        ("chart-bars-one", bars(&some_bars(1, 1))),
-        ("chart-boxes", boxes(&some_boxes(4))),
-        ("chart-boxes-many", boxes(&some_boxes(12))),
-        ("chart-stacks", stacks(&some_stacks())),
-        ("chart-grid", grid(&some_grid(4))),
-        ("chart-grid-log", grid(&scaled([0.02, 40_000.0], 2))),
-        ("chart-grid-log-short", grid(&scaled([0.9, 2_000.0], 1))),
-        ("chart-grid-one", grid(&plain)),
+        ("chart-bars", draw(some_bars(6, 1))),
+        ("chart-bars-grouped", draw(some_bars(10, 6))),
+        ("chart-bars-one", draw(some_bars(1, 1))),
+        ("chart-boxes", draw(some_boxes(4))),
+        ("chart-boxes-many", draw(some_boxes(12))),
+        ("chart-stacks", draw(some_stacks())),
+        ("chart-grid", draw(some_grid(4))),
+        ("chart-grid-log", draw(scaled([0.02, 40_000.0], 2))),
+        ("chart-grid-log-short", draw(scaled([0.9, 2_000.0], 1))),
+        ("chart-grid-one", draw(plain)),
     ]
 }
 
@@ -262,25 +265,25 @@ fn missing_value_splits_line_and_confidence_band() {
 
 #[test]
 fn every_value_is_drawn() {
-    let svg = bars(&some_bars(6, 1));
+    let svg = draw(some_bars(6, 1));
     // The fourth bar has no value.
     assert_eq!((count(&svg, "bar"), count(&svg, "dot")), (5, 25));
-    let svg = boxes(&some_boxes(3));
+    let svg = draw(some_boxes(3));
     assert_eq!((count(&svg, "box"), svg.matches("h0").count()), (3, 360));
     // One of each bar's ten segments is empty.
-    assert_eq!(count(&stacks(&some_stacks()), "part"), 2 * 6 * 9);
-    assert_eq!(count(&grid(&some_grid(2)), "cell"), 3 * 30);
+    assert_eq!(count(&draw(some_stacks()), "part"), 2 * 6 * 9);
+    assert_eq!(count(&draw(some_grid(2)), "cell"), 3 * 30);
 }
 
 #[test]
 fn hundreds_of_category_names_are_thinned_out() {
-    let names = bars(&some_bars(340, 2)).matches("rotate(-90").count();
+    let names = draw(some_bars(340, 2)).matches("rotate(-90").count();
     assert!((30..80).contains(&names), "{names}");
 }
 
 #[test]
 fn crowded_bars_keep_their_labels() {
-    let svg = bars(&some_bars(3, 6));
+    let svg = draw(some_bars(3, 6));
     assert_eq!(svg.matches(">93.2 %<").count(), 18);
 }
 
@@ -324,7 +327,7 @@ fn bar_height_matches_value() {
         dots: vec![],
         ..picture.groups[0].bars[0].clone()
     };
-    let svg = bars(&picture);
+    let svg = draw(picture);
     let bar = svg
         .lines()
         .find(|line| line.contains("class=\"bar\""))
@@ -338,6 +341,6 @@ fn untrusted_text_is_escaped() {
     let mut picture = some_bars(2, 1);
     picture.groups[0].name = strange.to_owned();
     picture.title = strange.to_owned();
-    let svg = bars(&picture);
+    let svg = draw(picture);
     assert!(Document::parse(&svg).is_ok() && !svg.contains("<script") && !svg.contains('\u{1b}'));
 }

@@ -107,11 +107,6 @@ impl GridLayout {
     }
 }
 
-/// Renders the chart as SVG at the default page size.
-pub fn grid(picture: &GridChart) -> String {
-    picture.draw(PageFormat::default())
-}
-
 impl GridChart {
     pub(super) fn draw(&self, format: PageFormat) -> String {
         let layout = GridLayout::new(self, format);

@@ -1,10 +1,10 @@
 //! Legends that wrap into rows below the heading, and colour scales.
 
 use super::axes::Axis;
+use super::pen::Pen;
 use super::svg::{GREY, INK, Point, SvgNumber, SvgWriter, TICK, TICK_SIZE};
 use super::text_layout::{width, wrap, wrap_whole};
-use super::trial_marks::MarkStyle;
-use crate::palette::{CATEGORY_COUNT, category, sequential};
+use crate::palette::{category, sequential};
 
 /// The height of a row.
 const ROW: f64 = 18.0;
@@ -19,8 +19,8 @@ pub(super) const SCALE_HEIGHT: f64 = SCALE.1 + 14.0 + TICK_SIZE;
 /// The symbol that is drawn next to a name in a legend.
 #[derive(Debug, Clone)]
 pub(super) enum LegendSymbol {
-    /// A category's line, and whether it has a marker.
-    Line(usize, bool),
+    /// A line, and whether it has a marker.
+    Line(Pen, bool),
     /// An area with this fill.
     Area(String),
     /// The hollow marker of an invalid mean.
@@ -101,11 +101,11 @@ pub(super) fn areas(names: &[String]) -> impl Iterator<Item = (LegendSymbol, Str
 
 fn draw_key(svg: &mut SvgWriter, symbol: &LegendSymbol, (x, y): Point) {
     match symbol {
-        LegendSymbol::Line(number, marker) => {
-            let extra = format!("stroke-width=\"2\" {}", dash(*number));
-            svg.line((x, y), (x + 24.0, y), category(*number), &extra);
-            if *marker {
-                draw_marker(svg, *number, (x + 12.0, y));
+        LegendSymbol::Line(pen, has_marker) => {
+            let extra = format!("stroke-width=\"2\" {}", pen.dash());
+            svg.line((x, y), (x + 24.0, y), pen.colour, &extra);
+            if *has_marker {
+                pen.draw_marker(svg, (x + 12.0, y));
             }
         }
         LegendSymbol::Area(fill) => {
@@ -168,47 +168,4 @@ pub(super) fn draw_scale(svg: &mut SvgWriter, scale: &Axis, (left, top): Point, 
         let y = top + SCALE.1 / 2.0 + f64::from(index) * TICK_SIZE;
         svg.label((left + length + 14.0, y), TICK, line);
     }
-}
-
-/// Returns a category's dash pattern attribute, so that lines are distinguishable in greyscale.
-pub(super) fn dash(number: usize) -> String {
-    const DASHES: [&str; 5] = ["none", "8 3", "2.5 2.5", "9 3 2 3", "5 3"];
-    format!("stroke-dasharray=\"{}\"", DASHES[style_index(number)])
-}
-
-/// Returns the index of a category's dash pattern and marker, chosen so that categories with the
-/// same colour look different.
-fn style_index(number: usize) -> usize {
-    (number + number / CATEGORY_COUNT) % 5
-}
-
-/// Returns a category that has the colour of category `colour`, and the dash pattern and marker of
-/// category `dashes`.
-pub fn mixed_category(colour: usize, dashes: usize) -> usize {
-    (0..5)
-        .map(|round| colour % CATEGORY_COUNT + round * CATEGORY_COUNT)
-        .find(|number| style_index(*number) == dashes % 5)
-        .unwrap_or(colour)
-}
-
-/// Draws a category's marker: circle, square, triangle, diamond or cross.
-pub(super) fn draw_marker(svg: &mut SvgWriter, number: usize, (x, y): Point) {
-    const MARKERS: [&str; 5] = [
-        "m-3.6 0a3.6 3.6 0 1 0 7.2 0a3.6 3.6 0 1 0 -7.2 0z",
-        "m-3.3 -3.3h6.6v6.6h-6.6z",
-        "m0 -4.2l4.2 7.4h-8.4z",
-        "m0 -4.6l4.6 4.6l-4.6 4.6l-4.6 -4.6z",
-        "m-4.1 -2.7l1.4 -1.4l2.7 2.7l2.7 -2.7l1.4 1.4l-2.7 2.7l2.7 2.7l-1.4 1.4l-2.7 -2.7l-2.7 2.7l-1.4 -1.4l2.7 -2.7z",
-    ];
-    let x = SvgNumber(x);
-    let y = SvgNumber(y);
-    let (style, number) = MarkStyle::split(number);
-    let marker = MARKERS[style_index(number)];
-    let colour = category(number);
-    let paint = if style == MarkStyle::Invalid {
-        format!("fill=\"#ffffff\" stroke=\"{colour}\" stroke-width=\"1.3\"")
-    } else {
-        format!("fill=\"{colour}\"")
-    };
-    svg.raw(format_args!("<path d=\"M{x} {y}{marker}\" {paint}/>"));
 }

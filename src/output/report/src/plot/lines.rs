@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use super::axes::{Axis, AxisScale, PlotArea};
 use super::category_labels::CategoryLabels;
 use super::chart_frame::{ChartFrame, sides};
-use super::legend::{LegendSymbol, dash, draw_marker};
+use super::legend::LegendSymbol;
+use super::pen::Pen;
 use super::svg::{AXIS, AXIS_SIZE, GREY, Point, SvgWriter, TICK, TICK_SIZE, path};
 use super::text_layout::{cut, width};
-use super::trial_marks::{MarkStyle, draw_trials};
+use super::trial_dots::draw_trials;
 use super::{PageFormat, ThresholdLine};
 use crate::palette::category;
 
@@ -28,8 +29,9 @@ const MAX_SPREAD_SHARE: f64 = 0.05;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct LineChart {
-    /// The title. A second line names a panel, and stands above the plot even without a heading.
     pub title: String,
+    /// The name of this panel of a figure. It stands above the plot even without a heading.
+    pub panel: Option<String>,
     /// Subtitle parts: the description, the sample size and what the bands mean.
     pub subtitle: Vec<String>,
     pub x: Axis,
@@ -49,8 +51,38 @@ pub struct Line {
     pub name: String,
     /// The colour index.
     pub category: usize,
+    /// The index of the dash pattern and marker, or `None` for those of the category.
+    pub pattern: Option<usize>,
+    pub style: MarkStyle,
     /// The points; a non-finite point is a gap.
     pub points: Vec<LinePoint>,
+}
+
+/// The way in which the points of a line are drawn.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MarkStyle {
+    Plain,
+    /// A faint line with hollow markers, behind the plain lines.
+    Invalid,
+    /// Unconnected dots or a box for each run of points with the same x.
+    Trials,
+}
+
+impl Line {
+    /// Creates a plain line with the colour and pattern of `category`.
+    pub fn new(name: impl Into<String>, category: usize, points: Vec<LinePoint>) -> Self {
+        Self {
+            name: name.into(),
+            category,
+            pattern: None,
+            style: MarkStyle::Plain,
+            points,
+        }
+    }
+
+    fn pen(&self) -> Pen {
+        Pen::new(self.category, self.pattern)
+    }
 }
 
 /// A point of a line, with its uncertainty.
@@ -85,21 +117,19 @@ pub fn lines(picture: &LineChart) -> String {
 }
 
 impl LineChart {
-    /// Returns the title, and the name of the panel, which may be empty.
-    pub(super) fn titles(&self) -> (&str, &str) {
-        self.title.split_once('\n').unwrap_or((&self.title, ""))
+    /// Returns the title, followed by the name of the panel if there is one.
+    pub fn full_title(&self) -> String {
+        match &self.panel {
+            Some(panel) => format!("{}, {panel}", self.title),
+            None => self.title.clone(),
+        }
     }
 
-    /// Returns the lines of one style, with their plain categories.
-    fn lines_in(&self, wanted: MarkStyle) -> Vec<Line> {
-        let lines = self.lines.iter().filter_map(|line| {
-            let (style, category) = MarkStyle::split(line.category);
-            (style == wanted).then(|| Line {
-                category,
-                ..line.clone()
-            })
-        });
-        lines.collect()
+    fn lines_in(&self, style: MarkStyle) -> Vec<&Line> {
+        self.lines
+            .iter()
+            .filter(|line| line.style == style)
+            .collect()
     }
 
     pub(super) fn draw(&self, format: PageFormat) -> String {
@@ -116,7 +146,6 @@ impl LineChart {
             subtitle.push(format!("{shown} of {} events are labelled", events.len()));
         }
         let rows = names.iter().flatten().map(|(_, row, _)| row + 1).max();
-        let (title, panel) = self.titles();
         let events_height = rows.unwrap_or(0) as f64 * EVENT_ROW;
         let plain = self.lines_in(MarkStyle::Plain);
         let invalid = self.lines_in(MarkStyle::Invalid);
@@ -130,7 +159,7 @@ impl LineChart {
             });
         let (mut svg, area) = ChartFrame {
             format,
-            title,
+            title: &self.title,
             subtitle: &subtitle,
             x: &self.x,
             y: &y,
@@ -139,19 +168,19 @@ impl LineChart {
                 .filter(|line| !line.name.is_empty())
                 .map(|line| {
                     (
-                        LegendSymbol::Line(line.category, self.signs),
+                        LegendSymbol::Line(line.pen(), self.signs),
                         line.name.clone(),
                     )
                 })
                 .chain(invalid_key)
                 .collect(),
             thresholds: &self.bounds,
-            gap: 8.0 + events_height + if panel.is_empty() { 0.0 } else { EVENT_ROW },
+            gap: 8.0 + events_height + if self.panel.is_some() { EVENT_ROW } else { 0.0 },
             height,
             below,
         }
         .draw();
-        if !panel.is_empty() {
+        if let Some(panel) = &self.panel {
             let at = (
                 f64::midpoint(area.left, area.right),
                 area.top - events_height - 6.0,
@@ -170,24 +199,24 @@ impl LineChart {
             Some(labels) => labels.draw(&mut svg, area.bottom, &self.x.title),
             None => area.draw_x_labels(&mut svg),
         }
-        svg.finish(&self.title.replace('\n', ", "))
+        svg.finish(&self.full_title())
     }
 
-    fn draw_lines(&self, svg: &mut SvgWriter, area: &PlotArea, plain: &[Line], invalid: &[Line]) {
+    fn draw_lines(&self, svg: &mut SvgWriter, area: &PlotArea, plain: &[&Line], invalid: &[&Line]) {
         let offsets = if self.signs {
             offsets(plain, area)
         } else {
             BTreeMap::new()
         };
         let area_of = |line: &Line| {
-            let offset = offsets.get(&line.category).copied().unwrap_or(0.0);
+            let offset = offsets.get(&line.pen()).copied().unwrap_or(0.0);
             PlotArea {
                 left: area.left + offset,
                 right: area.right + offset,
                 ..*area
             }
         };
-        for line in &self.lines_in(MarkStyle::Trials) {
+        for line in self.lines_in(MarkStyle::Trials) {
             draw_trials(svg, &area_of(line), line);
         }
         for line in invalid.iter().chain(plain) {
@@ -222,13 +251,13 @@ fn category_labels(x: &Axis, (left, right): (f64, f64)) -> Option<CategoryLabels
     Some(CategoryLabels::new(names, ends))
 }
 
-/// Returns the horizontal offset of each category's line, if markers or error bars would otherwise
+/// Returns the horizontal offset of the lines of each pen, if markers or error bars would otherwise
 /// hide each other.
-fn offsets(lines: &[Line], area: &PlotArea) -> BTreeMap<usize, f64> {
+fn offsets(lines: &[&Line], area: &PlotArea) -> BTreeMap<Pen, f64> {
     let has_overlap = (0..lines.len()).any(|index| {
         lines[..index]
             .iter()
-            .any(|other| markers_overlap(&lines[index], other, area))
+            .any(|other| markers_overlap(lines[index], other, area))
     });
     if !has_overlap {
         return BTreeMap::new();
@@ -240,12 +269,12 @@ fn offsets(lines: &[Line], area: &PlotArea) -> BTreeMap<usize, f64> {
     lines
         .iter()
         .enumerate()
-        .map(|(rank, line)| (line.category, (rank as f64 - gaps / 2.0) * step))
+        .map(|(rank, line)| (line.pen(), (rank as f64 - gaps / 2.0) * step))
         .collect()
 }
 
 fn markers_overlap(a: &Line, b: &Line, area: &PlotArea) -> bool {
-    a.category != b.category
+    a.pen() != b.pen()
         && a.points.iter().zip(&b.points).any(|(a, b)| {
             let across = area.x(a.at.0) - area.x(b.at.0);
             let down = area.y(a.at.1) - area.y(b.at.1);
@@ -353,7 +382,7 @@ fn draw_invalid_line(svg: &mut SvgWriter, area: &PlotArea, line: &Line) {
              stroke-opacity=\"0.35\"/>"
         ));
         for at in points {
-            draw_marker(svg, MarkStyle::Invalid.category(line.category), at);
+            line.pen().draw_hollow_marker(svg, at);
         }
     }
 }
@@ -367,7 +396,7 @@ fn covers(upper: &Line, lower: &Line) -> bool {
 
 fn draw_line(svg: &mut SvgWriter, area: &PlotArea, line: &Line, signs: bool, thickness: u8) {
     let colour = category(line.category);
-    let dash = dash(line.category);
+    let dash = line.pen().dash();
     for run in runs(line) {
         let points = run
             .iter()
@@ -378,7 +407,7 @@ fn draw_line(svg: &mut SvgWriter, area: &PlotArea, line: &Line, signs: bool, thi
              stroke-width=\"{thickness}\" stroke-linejoin=\"round\" {dash}/>"
         ));
         for at in points.filter(|_| signs) {
-            draw_marker(svg, line.category, at);
+            line.pen().draw_marker(svg, at);
         }
     }
 }
@@ -399,12 +428,13 @@ mod tests {
             y: &axis,
         };
         let offsets_at = |heights: [f64; 2], range| {
-            let lines = [0, 1].map(|category| Line {
-                name: String::new(),
-                category,
-                points: vec![LinePoint::upright(50.0, heights[category], range)],
+            let lines = [0, 1].map(|category| {
+                let point = LinePoint::upright(50.0, heights[category], range);
+                Line::new("", category, vec![point])
             });
-            offsets(&lines, &area).into_values().collect::<Vec<_>>()
+            let offsets = offsets(&lines.each_ref(), &area);
+            let of_lines = lines.iter().filter_map(|line| offsets.get(&line.pen()));
+            of_lines.copied().collect::<Vec<_>>()
         };
         assert_eq!(offsets_at([40.0, 41.0], (0.0, 0.0)), [-3.0, 3.0]);
         assert_eq!(offsets_at([40.0, 60.0], (30.0, 70.0)), [-3.0, 3.0]);

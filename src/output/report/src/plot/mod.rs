@@ -1,5 +1,5 @@
 //! Renders heat maps, distributions, bars, lines, stacked bars and grids as SVG, and converts SVG
-//! to PNG and PDF. Each plot is a plain struct with one function that draws it.
+//! to PNG and PDF. Each plot is a plain struct, which a function or [`Picture`] draws.
 //!
 //! The SVG is written directly, because chart libraries do not support hatched cells, text fitted
 //! to cells, merged rectangles for thousands of nodes, or tooltips.
@@ -14,7 +14,6 @@ mod boxes;
 mod category_labels;
 mod cdf;
 mod chart_frame;
-mod diagram;
 mod domain_map;
 mod export;
 mod font;
@@ -31,38 +30,36 @@ mod page_format;
 mod panels;
 mod path_graphs;
 mod pdf;
+mod pen;
 mod picture;
 mod stacks;
 mod svg;
 mod text_layout;
 mod time_series;
 mod topology;
-mod trial_marks;
+mod trial_dots;
 
 pub use arcs::{ArcDiagram, ArcRow, TrafficArc, arcs};
 pub use axes::{Axis, AxisScale};
-pub use bars::{Bar, BarChart, BarGroup, bars};
-pub use boxes::{BoxPlot, BoxSeries, boxes};
+pub use bars::{Bar, BarChart, BarGroup};
+pub use boxes::{BoxPlot, BoxSeries};
 pub use cdf::{ErrorCdf, error_cdf};
-pub use diagram::Diagram;
 pub use domain_map::DomainMap;
 pub use export::{ENDINGS, PlotError, converted, png};
 pub use forest::{ForestPanel, ForestRow, forest};
-pub use grid::{GridCell, GridChart, grid};
+pub use grid::{GridCell, GridChart};
 pub use heat_map::heat_map;
 pub use lanes::{BarKind, LaneBar, SwimlaneChart, lanes};
-pub use legend::mixed_category;
-pub use lines::{Line, LineChart, LinePoint, lines};
+pub use lines::{Line, LineChart, LinePoint, MarkStyle, lines};
 pub use link_map::{LinkDirection, LinkMap, link_map};
 pub use page_format::PageFormat;
-pub use panels::panels;
 pub(super) use path_graphs::{graph_id, path_graphs};
 pub use picture::Picture;
-pub use stacks::{StackPanel, StackSegment, StackedBarChart, stacks};
+pub use stacks::{StackPanel, StackSegment, StackedBarChart};
 pub(super) use svg::EscapedXml;
 pub use time_series::{DelayTimeSeries, PathSeries, ProbePoint, course};
 pub use topology::{PlacementDiagram, TopologyLink, TopologyNode, topology};
-pub use trial_marks::{MAX_TRIAL_DOTS, MarkStyle};
+pub use trial_dots::MAX_TRIAL_DOTS;
 
 /// The default width of a picture.
 const PAGE_WIDTH: f64 = page_format::PAGE.width;

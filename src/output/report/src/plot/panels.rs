@@ -9,11 +9,11 @@ use super::{LineChart, PageFormat};
 const TWO_COLUMNS: f64 = 600.0;
 
 /// Draws `charts` under the first one's heading. In a single column, they also share its legend.
-pub fn panels(charts: &[LineChart], format: PageFormat) -> String {
+pub(super) fn panels(charts: &[LineChart], format: PageFormat) -> String {
     let columns = if format.width < TWO_COLUMNS { 1 } else { 2 };
-    let (title, subtitle) = charts
-        .first()
-        .map_or(("", &[][..]), |first| (first.titles().0, &first.subtitle));
+    let (title, subtitle) = charts.first().map_or(("", &[][..]), |first| {
+        (first.title.as_str(), &first.subtitle)
+    });
     let heading = Heading::on(format, title, subtitle);
     let cell = PageFormat {
         width: format.width / columns as f64,

@@ -45,11 +45,6 @@ pub struct StackSegment {
     pub shade: f64,
 }
 
-/// Renders the chart as SVG at the default page size.
-pub fn stacks(picture: &StackedBarChart) -> String {
-    picture.draw(PageFormat::default())
-}
-
 impl StackedBarChart {
     pub(super) fn draw(&self, format: PageFormat) -> String {
         let bars = self.panels.iter().flat_map(|panel| &panel.bars);

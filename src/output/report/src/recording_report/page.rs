@@ -9,7 +9,7 @@ use super::highlights::highlights;
 use super::{MAX_HIGHLIGHTS, rankings, sentences};
 use crate::heat_map::node_name;
 use crate::number_format::counted;
-use crate::page::{Attachment, Block, ListItem, Page, PageFigure, Section, html_with_attachments};
+use crate::page::{Block, ListItem, Page, PageFigure, Section, html};
 use crate::plot::{graph_id, path_graphs};
 use crate::recording::{History, Incident, IncidentState, PathHistory};
 use crate::{HeatMap, HeatMapKind};
@@ -21,8 +21,6 @@ pub(super) const MAX_GRAPHS: usize = 100;
 /// Number of graphs that share a legend, which is about one screen.
 const GRAPHS_PER_FIGURE: usize = 4;
 
-const INCIDENTS: &str = "Incidents";
-const GRAPHS: &str = "Graphs";
 const GRAPH_GUIDE: &str = "The line is the median delay, coloured by the mean loss. The strip below \
     it shows the worst loss of one sample, and a triangle marks a sample above the scale. Paths with \
     incidents come first.";
@@ -34,15 +32,16 @@ pub fn page(history: &History, file: &str, selection: &str) -> String {
     let (drawn, omitted) = paths.split_at(paths.len().min(MAX_GRAPHS));
     let (worst, others) = drawn.split_at(drawn.len().min(1));
 
-    let mut sections = vec![section(INCIDENTS, state_blocks(history))];
+    let mut incidents = state_blocks(history);
+    incidents.extend(incident_blocks(history, drawn, worst));
+    let mut sections = vec![section("Incidents", incidents)];
     if !others.is_empty() {
-        sections.push(section(GRAPHS, graph_guide(history, file, omitted)));
+        let mut blocks = graph_guide(history, file, omitted);
+        let figures = others.chunks(GRAPHS_PER_FIGURE);
+        blocks.extend(figures.map(|paths| graphs(history, paths)));
+        sections.push(section("Graphs", blocks));
     }
     sections.push(section("Paths", path_blocks(history)));
-
-    let mut attachments = incident_attachments(history, drawn, worst);
-    let figures = others.chunks(GRAPHS_PER_FIGURE);
-    attachments.extend(figures.map(|paths| (GRAPHS, graphs(history, paths))));
 
     let overview = sentences::overview(history);
     let page = Page {
@@ -55,8 +54,9 @@ pub fn page(history: &History, file: &str, selection: &str) -> String {
             options => format!("{overview}, selected with {options}"),
         }],
         sections,
+        ..Page::default()
     };
-    html_with_attachments(&page, &attachments).replacen("<!DOCTYPE html>", PAGE_START, 1)
+    html(&page).replacen("<!DOCTYPE html>", PAGE_START, 1)
 }
 
 fn section(title: &str, blocks: Vec<Block>) -> Section {
@@ -77,11 +77,11 @@ fn state_blocks(history: &History) -> Vec<Block> {
 }
 
 /// Returns the lines of the summary, the graph of the `worst` path, and the complete list.
-fn incident_attachments(
+fn incident_blocks(
     history: &History,
     drawn: &[&PathHistory],
     worst: &[&PathHistory],
-) -> Vec<(&'static str, Attachment)> {
+) -> Vec<Block> {
     let targets: BTreeSet<String> = drawn.iter().map(|path| graph_id(path)).collect();
     let item = |incident: &Incident, text: String| {
         let paths = incident.paths.iter();
@@ -99,22 +99,19 @@ fn incident_attachments(
         .map(|line| item(line.incident, sentences::highlight(history, line)))
         .collect();
     let is_complete = top.len() == history.incidents.len();
-    let mut attachments = vec![Attachment::List(top), graphs(history, worst)];
+    let mut blocks = vec![Block::Links(top), graphs(history, worst)];
 
     if !is_complete {
         let all = history.incidents.iter();
         let items = all.map(|incident| item(incident, sentences::incident(history, incident)));
         let title = format!("All {}", counted(history.incidents.len(), "incident"));
-        attachments.push(Attachment::FoldedList(title, items.collect()));
+        blocks.push(Block::Fold(title, vec![Block::Links(items.collect())]));
     }
-    attachments
-        .into_iter()
-        .map(|attachment| (INCIDENTS, attachment))
-        .collect()
+    blocks
 }
 
-fn graphs(history: &History, paths: &[&PathHistory]) -> Attachment {
-    Attachment::Graphs(path_graphs("", &[], history, paths))
+fn graphs(history: &History, paths: &[&PathHistory]) -> Block {
+    Block::Graphs(path_graphs("", &[], history, paths))
 }
 
 fn graph_guide(history: &History, file: &str, omitted: &[&PathHistory]) -> Vec<Block> {

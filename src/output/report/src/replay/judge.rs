@@ -332,7 +332,8 @@ impl StepResult {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::replay::{results_lines, samples_csv};
+    use crate::replay::{results_messages, samples_csv};
+    use longhaul_core::message::texts;
     use longhaul_core::topology::NodeName;
     use longhaul_measure::clock_offset::{ClockReading, HostClock, RemoteClock};
     use longhaul_shaping::Impairment;
@@ -473,11 +474,11 @@ mod tests {
             .iter()
             .map(|result| (result.verdict(), result.judged));
         assert!(verdicts.eq([passed; 2]));
-        let (lines, verdict) = results_lines(&results, &labelled);
+        let (lines, verdict) = results_messages(&results, &labelled);
         // The reverse path has no probes.
         assert_eq!(verdict, Verdict::NotMeasured);
         assert_eq!(
-            lines,
+            texts(lines),
             [
                 "NOT MEASURED: 2 of 2 judged switches within tolerance; 200 probes sent",
                 "not judged: 1 path had only probes that overlapped a step change; use longer steps or a shorter --interval",
@@ -546,7 +547,7 @@ mod tests {
         // The same run fails if the second node is missing.
         let missing = MissingNodes::new([(1, "gone".to_owned())]);
         let results = judged(&timeline, &clocks, &missing, &labelled);
-        assert_eq!(results_lines(&results, &labelled).1, Verdict::Fail);
+        assert_eq!(results_messages(&results, &labelled).1, Verdict::Fail);
     }
 
     #[test]
@@ -573,8 +574,8 @@ mod tests {
                 ..conditions(&NodeClocks::One, &missing)
             };
             let results = judge(&timeline, &conditions, labelled).unwrap();
-            let (lines, verdict) = results_lines(&results, labelled);
-            (lines[0].clone(), verdict)
+            let (lines, verdict) = results_messages(&results, labelled);
+            (texts(lines).remove(0), verdict)
         };
         // Ten late packets are too few to explain the slow probes.
         assert_eq!(found(10, 0, &labelled).1, Verdict::Fail);
@@ -646,6 +647,6 @@ mod tests {
         );
         let verdicts = results.iter().map(StepResult::verdict);
         assert!(verdicts.eq([Some(Verdict::Pass), Some(Verdict::Fail)]));
-        assert_eq!(results_lines(&results, &labelled).1, Verdict::Fail);
+        assert_eq!(results_messages(&results, &labelled).1, Verdict::Fail);
     }
 }

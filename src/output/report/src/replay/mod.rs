@@ -8,6 +8,7 @@ mod results;
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -17,9 +18,10 @@ use super::result_files::json;
 pub use dry_run::{plan_details, plan_json};
 pub use judge::{LabelledProbe, MeasurementConditions, StepResult, judge, label};
 pub use queued_probes::exclude_queued;
-pub use results::{results_json, results_lines, results_messages, results_table, samples_csv};
+pub use results::{results_json, results_messages, results_table, samples_csv};
 
-use longhaul_core::message::{Message, texts};
+use crate::time_format::timestamp;
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Span;
@@ -235,15 +237,7 @@ impl SwitchTotals {
 }
 
 /// Summarizes all step switches of a replay, with notes on failures, suspensions and lost nodes.
-pub fn replay_lines(names: &[NodeName], record: &ReplayRecord) -> Vec<String> {
-    let mut totals = SwitchTotals::default();
-    for summary in &record.switches {
-        totals.add(summary);
-    }
-    texts(totals_lines(names, record, &totals))
-}
-
-/// Like [`replay_lines`], for a `record` that need not list its switches.
+/// `record` need not list the switches, which `totals` sum up.
 pub fn totals_lines(
     names: &[NodeName],
     record: &ReplayRecord,
@@ -296,7 +290,8 @@ pub fn totals_lines(
 
 /// Formats a count of switches: `1 switch`, `2 switches`.
 fn switches(count: usize) -> String {
-    counted(count, "switch").replace("switchs", "switches")
+    let noun = if count == 1 { "switch" } else { "switches" };
+    format!("{} {noun}", thousands(count))
 }
 
 /// Describes a period in which a node's replay was suspended.
@@ -317,8 +312,7 @@ pub fn gap_text(gap: &ReplayGap) -> String {
 
 /// Formats nanoseconds since the Unix epoch as an RFC 3339 timestamp with milliseconds.
 pub fn rfc3339(ns: u64) -> String {
-    humantime::format_rfc3339_millis(std::time::UNIX_EPOCH + std::time::Duration::from_nanos(ns))
-        .to_string()
+    format!("{:.3}", timestamp(Duration::from_nanos(ns)))
 }
 
 /// Formats a replay as JSON: steps, switches, each node's timestamps and gaps, lost nodes, and any
@@ -554,14 +548,15 @@ mod tests {
             at: Span::from_millis(700_000),
             why: "ssh: no route".to_owned(),
         };
+        let mut totals = SwitchTotals::default();
+        totals.add(&summary);
         let all = ReplayRecord {
-            switches: vec![summary],
             gaps: vec![vec![], vec![gap]],
             lost: BTreeMap::from([(1, lost.clone())]),
             ..ReplayRecord::default()
         };
         assert_eq!(
-            replay_lines(&names, &all),
+            longhaul_core::message::texts(totals_lines(&names, &all, &totals)),
             [
                 "1 switch on 2 nodes: nodes switched within 0.000 ms of each other, at most 0.070 ms late, 1 FAILED",
                 "note: step change 2 failed on node `n2`: bad luck",

@@ -10,7 +10,7 @@ use super::judge::{LabelledProbe, StepResult};
 use crate::number_format::{counted, number, thousands};
 use crate::path_tables::{align, empty_table};
 use crate::result_files::{DelayErrorStatistics, csv_field, sample_fields};
-use longhaul_core::message::{self, Message};
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeName;
 use longhaul_measure::{Evidence, Verdict};
 use longhaul_network::timeline::{Timeline, write_moment};
@@ -107,12 +107,6 @@ fn verdict_word(verdict: Option<Verdict>) -> &'static str {
 
 /// Returns summary lines and the overall verdict. A replay passes if no executed step failed or
 /// counts as not measured, no node is missing, and every path got a verdict at least once.
-pub fn results_lines(results: &[StepResult], labelled: &[LabelledProbe]) -> (Vec<String>, Verdict) {
-    let (messages, verdict) = results_messages(results, labelled);
-    (message::texts(messages), verdict)
-}
-
-/// Returns the [`results_lines`] with their roles.
 pub fn results_messages(
     results: &[StepResult],
     labelled: &[LabelledProbe],

@@ -23,10 +23,6 @@ pub struct RatioOfMeans {
 impl RatioOfMeans {
     /// Estimates the ratio from independent `(dividend, divisor)` pairs. Returns `None` if there
     /// are no pairs.
-    pub fn from_pairs(pairs: &[(f64, f64)]) -> Option<Self> {
-        Self::at_look(pairs, 0)
-    }
-
     pub(super) fn at_look(pairs: &[(f64, f64)], look: u32) -> Option<Self> {
         Self::with_factor(pairs, factor(pairs.len().saturating_sub(1), look))
     }
@@ -123,7 +119,7 @@ mod tests {
 
     fn ratio(dividends: &[f64], divisors: &[f64]) -> RatioOfMeans {
         let pairs: Vec<_> = dividends.iter().copied().zip(divisors.to_vec()).collect();
-        RatioOfMeans::from_pairs(&pairs).expect("pairs")
+        RatioOfMeans::at_look(&pairs, 0).expect("pairs")
     }
 
     /// For Student's sleep data, paired t-tests of first − r × second accept every r from −0.485 to
@@ -160,7 +156,7 @@ mod tests {
         fn bounds_match_paired_t_test(
             pairs in prop::collection::vec((1f64..100.0, 1f64..100.0), 2..12),
         ) {
-            let ratio = RatioOfMeans::from_pairs(&pairs).expect("pairs");
+            let ratio = RatioOfMeans::at_look(&pairs, 0).expect("pairs");
             let (low, high) = ratio.interval.expect("two");
             prop_assert!(low <= ratio.value && ratio.value <= high);
             for end in [low, high].into_iter().filter(|end| *end > 0.0 && end.is_finite()) {

@@ -78,7 +78,7 @@ impl RealProcessScenario for BalancingScenario {
         self.duration
     }
 
-    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome> {
+    fn run(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome> {
         let scale = lab.scale;
         let schedule = TrialSchedule::new(self, trial, scale);
         let mut world = LabBackend {
@@ -282,7 +282,7 @@ impl TrialBackend for LabBackend<'_> {
 
     fn note(&mut self, event: usize) {
         let (at, change) = &self.plan.events[event];
-        self.lab.note(change.words(), *at, self.begun);
+        self.lab.note(change.describe(), *at, self.begun);
     }
 }
 

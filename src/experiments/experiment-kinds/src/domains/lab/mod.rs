@@ -46,7 +46,7 @@ impl RealProcessScenario for DomainsScenario {
         self.duration
     }
 
-    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome> {
+    fn run(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome> {
         if trial.strategy.policy.name == SAGA {
             bail!("policy `{SAGA}` has no managers to run on a testbed; set `testbed: simulation`");
         }
@@ -93,7 +93,10 @@ impl LabManagers<'_> {
     fn record(&mut self, by: NodeIndex, what: LogEvent) {
         let at = self.lab.now();
         self.done.push(LogEntry { at, by, what });
-        self.note(format!("{} {}", self.domains.names[by], what.words()), at);
+        self.note(
+            format!("{} {}", self.domains.names[by], what.describe()),
+            at,
+        );
     }
 
     /// Records the timing of the plan event that was due at `begun`.
@@ -176,7 +179,7 @@ impl TrialBackend for LabManagers<'_> {
     fn set_link(&mut self, link: &LinkChangeEvent) -> anyhow::Result<()> {
         let begun = self.lab.now();
         self.lab.set_link(link)?;
-        self.note(link.words(), begun);
+        self.note(link.describe(), begun);
         Ok(())
     }
 

@@ -152,7 +152,7 @@ impl FaultInjector {
         (at, change): &(Moment, TimelineEvent),
     ) -> anyhow::Result<()> {
         let now = lab.now();
-        let mut words = change.words(processes.plan);
+        let mut words = change.describe(processes.plan);
         // A command may hold a secret.
         if !matches!(change, TimelineEvent::Run(..)) {
             tracing::debug!("event: {words}");
@@ -203,7 +203,7 @@ impl FaultInjector {
                     self.close(fault, now);
                 }
                 words = TimelineEvent::End(*number, processes.named(&active_fault))
-                    .words(processes.plan);
+                    .describe(processes.plan);
             }
         }
         lab.note(words, *at, now);
@@ -234,7 +234,7 @@ impl FaultInjector {
     ) {
         let words = pending
             .fault
-            .words(&processes.plan.start, &processes.plan.roles);
+            .describe(&processes.plan.start, &processes.plan.roles);
         lab.note(format!("skipped: {words}"), pending.at, lab.now());
         self.add_caveat(LEFT_OUT);
     }
@@ -282,7 +282,7 @@ impl FaultInjector {
             ExpectedProgramState::Killed => Some(FaultKind::Kill),
         };
         if let Some(kind) = kind {
-            let words = TimelineEvent::Do(action.clone()).words(processes.plan);
+            let words = TimelineEvent::Do(action.clone()).describe(processes.plan);
             let fault = self.record(processes, Some(kind), &words, &nodes, now);
             for instance in instances.clone() {
                 if self.states.get(&instance).copied().unwrap_or_default() < wanted {
@@ -305,7 +305,7 @@ impl FaultInjector {
     ) -> anyhow::Result<()> {
         let now = lab.now();
         let fault = processes.named(active_fault);
-        let words = fault.words(&processes.plan.start, &processes.plan.roles);
+        let words = fault.describe(&processes.plan.start, &processes.plan.roles);
         if fault.kind() == FaultKind::Partition {
             self.credit_packets(processes.environment);
         }

@@ -66,7 +66,7 @@ impl RealProcessScenario for ProgramsScenario {
         self.warm_up + self.duration
     }
 
-    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome> {
+    fn run(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome> {
         let logs = lab.kept().to_path_buf();
         self.run(trial, lab).map_err(|error| {
             if error.is::<InterruptedError>() || error.is::<ProgramFailure>() {

@@ -9,7 +9,7 @@ use crate::programs::printed_metrics;
 use crate::programs::{ProgramsScenario, json_columns};
 use longhaul_core::sanitize::excerpt;
 use longhaul_experiment::result_table::{FullPrecision, ResultTable, TableRow};
-use longhaul_experiment::trial_outcome::{TrialOutcome, caveat_subject};
+use longhaul_experiment::trial_outcome::TrialOutcome;
 
 /// Computes the metrics of a trial whose programs have exited.
 pub(super) fn outcome(
@@ -46,15 +46,13 @@ pub(super) fn outcome(
                         if !unmatched.is_zero {
                             value = f64::NAN;
                         }
-                        let subject = caveat_subject(&metric.name, &metric.what);
                         let state = if value.is_nan() {
                             "has no value"
                         } else {
                             "is 0"
                         };
-                        outcome
-                            .caveats
-                            .push(format!("{subject} {state} because {}.", unmatched.reason));
+                        let finding = format!("{state} because {}", unmatched.reason);
+                        outcome.add_metric_caveat(metric, finding);
                     }
                     value
                 }
@@ -101,7 +99,7 @@ pub(in crate::programs) struct TimeSeriesRow {
     pub(in crate::programs) second: u64,
     #[serde(with = "FullPrecision")]
     pub(in crate::programs) value: f64,
-    /// Number of values in this second. It is 0 in runs written by earlier versions of longhaul.
+    /// Number of values in this second. A stored table may lack it.
     #[serde(default)]
     pub(in crate::programs) count: usize,
 }

@@ -21,7 +21,7 @@ pub(in crate::programs) struct FaultMix {
 }
 
 impl FaultMix {
-    pub(super) const fn words(self) -> &'static str {
+    pub(super) const fn describe(self) -> &'static str {
         if self.may_add {
             "with further short ones in bursts"
         } else {

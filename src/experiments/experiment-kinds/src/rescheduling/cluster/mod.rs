@@ -36,7 +36,7 @@ use crate::shared_plan_fields::{delays_only, event_matrix};
 use crate::timeline::timeline;
 use longhaul_experiment::kind_traits::{
     RealProcessScenario, ReportParameters, Scenario, ScenarioDescription, SimulationResult, Trial,
-    TrialClock,
+    TrialClock, TrialError,
 };
 use longhaul_experiment::link_change_event::LinkChangeEvent;
 use longhaul_experiment::plan::{
@@ -428,7 +428,7 @@ impl Scenario for ClusterScenario {
         &self.metrics
     }
 
-    fn words(&self) -> Vec<(String, String)> {
+    fn describe(&self) -> Vec<(String, String)> {
         let plan = &self.plan;
         let mut description = ScenarioDescription::default();
         description.add("duration", plan.duration);
@@ -436,21 +436,12 @@ impl Scenario for ClusterScenario {
             "application",
             format!("{}, with entry point {}", plan.file, self.entry),
         );
-        description.add("requests", plan.requests_in_words());
-        description.add("rescheduling trigger", plan.trigger_in_words());
-        // These entries use the same wording as for synthetic services.
-        let shared = [
-            "client timeout",
-            "initial placement",
-            "traffic measured in",
-            "minimum cost reduction",
-            "warm-up",
-            "at ",
-        ];
-        let rest = plan.in_words().0.into_iter();
-        description
-            .0
-            .extend(rest.filter(|(name, _)| shared.iter().any(|start| name.starts_with(start))));
+        description.add("requests", plan.describe_requests());
+        description.add("rescheduling trigger", plan.describe_trigger());
+        description.add("client timeout", plan.timeout);
+        description.add("initial placement", plan.initial.describe());
+        description.add("traffic measured in", plan.trigger.traffic.describe());
+        plan.add_optional_settings(&mut description);
         load_test::describe_steps(&self.steps, &mut description);
         if !self.pinned.is_empty() {
             let names: Vec<&str> = self.pinned.keys().map(String::as_str).collect();
@@ -459,11 +450,11 @@ impl Scenario for ClusterScenario {
         description.0
     }
 
-    fn facts(&self) -> ReportParameters {
-        self.plan.facts()
+    fn report_parameters(&self) -> ReportParameters {
+        self.plan.report_parameters()
     }
 
-    fn refusal(&self, testbed: TestbedLabels) -> Option<&'static str> {
+    fn unsupported(&self, testbed: TestbedLabels) -> Option<&'static str> {
         (TestbedKind::from(testbed) != TestbedKind::Kubernetes).then_some(ONLY_IN_CLUSTERS)
     }
 
@@ -471,11 +462,11 @@ impl Scenario for ClusterScenario {
         self.plan.later_delays()
     }
 
-    fn simulate(&self, _: &Trial, _: TrialClock) -> Result<SimulationResult, String> {
-        Err(ONLY_IN_CLUSTERS.to_owned())
+    fn simulate(&self, _: &Trial, _: TrialClock) -> Result<SimulationResult, TrialError> {
+        Err(TrialError::NotSimulated(ONLY_IN_CLUSTERS))
     }
 
-    fn live(&self) -> Option<&dyn RealProcessScenario> {
+    fn real_processes(&self) -> Option<&dyn RealProcessScenario> {
         Some(self)
     }
 }

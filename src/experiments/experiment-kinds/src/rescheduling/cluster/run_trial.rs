@@ -54,7 +54,7 @@ impl RealProcessScenario for ClusterScenario {
             .map_or(self.plan.duration, |step| step.end().since(Moment::START))
     }
 
-    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome> {
+    fn run(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome> {
         self.run(trial, lab)
             .map_err(|error| match error.downcast_ref() {
                 Some(TrialError::Interrupted) => InterruptedError.into(),
@@ -246,11 +246,11 @@ impl ClusterScenario {
             let (description, what) = match change {
                 TimelineEvent::Delays(new) => {
                     lab.set_delays(new.in_topology(trial.id.topology))?;
-                    (new.words(), HistoryEvent::Delays)
+                    (new.describe(), HistoryEvent::Delays)
                 }
                 TimelineEvent::Link(link) => {
                     lab.set_link(link)?;
-                    (link.words(), HistoryEvent::Links(link.words()))
+                    (link.describe(), HistoryEvent::Links(link.describe()))
                 }
                 TimelineEvent::FailMove(_) => continue,
             };

@@ -52,7 +52,7 @@ impl RealProcessScenario for ReschedulingScenario {
             .map_or(self.duration, |end| end.since(Moment::START))
     }
 
-    fn play(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome> {
+    fn run(&self, trial: &Trial, lab: LabTrial) -> anyhow::Result<TrialOutcome> {
         let scale = lab.scale;
         let nodes = lab.nodes().len();
         let mut lab = LabApplication {

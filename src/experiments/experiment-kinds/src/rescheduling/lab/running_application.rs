@@ -131,7 +131,7 @@ impl RunningApplication for LabApplication<'_> {
     fn set_link(&mut self, link: &LinkChangeEvent) -> anyhow::Result<()> {
         let begun = self.lab.now();
         self.lab.set_link(link)?;
-        self.note(link.words(), begun);
+        self.note(link.describe(), begun);
         Ok(())
     }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::program_failure::ProgramFailure;
 use crate::result_table::ResultTable;
-use crate::trial_outcome::TrialOutcome;
+use crate::trial_outcome::{CaveatSubject, TrialOutcome};
 
 /// Name of the response file, one of the files that the guest returns.
 pub(super) const ANSWER: &str = "answer.json";
@@ -36,6 +36,7 @@ pub(super) struct TransferredOutcome {
     tables: [Vec<TransferredTable>; 2],
     simulated: Option<Box<Self>>,
     caveats: Vec<String>,
+    caveat_subjects: Vec<(usize, CaveatSubject)>,
 }
 
 impl From<TrialOutcome> for TransferredOutcome {
@@ -57,6 +58,7 @@ impl From<TrialOutcome> for TransferredOutcome {
                 .simulated
                 .map(|simulated| Box::new((*simulated).into())),
             caveats: outcome.caveats,
+            caveat_subjects: outcome.caveat_subjects,
         }
     }
 }
@@ -88,6 +90,7 @@ impl From<TransferredOutcome> for TrialOutcome {
                 .simulated
                 .map(|simulated| Box::new((*simulated).into())),
             caveats: written.caveats,
+            caveat_subjects: written.caveat_subjects,
         }
     }
 }

@@ -220,7 +220,7 @@ fn time_limit(trial: &Trial, scale: TimeScale) -> Span {
     let duration = trial
         .point
         .scenario
-        .live()
+        .real_processes()
         .map_or(Span::ZERO, RealProcessScenario::duration);
     scale.on_testbed(duration) + MAX_OVERHEAD
 }

@@ -1,7 +1,6 @@
 //! Combines the findings at the points of a sweep.
 
 use super::judgement::{JudgedPoint, Verdict, VerdictWithEvidence};
-use crate::run::occurrences;
 
 /// Adds to a combined finding the points that are unclear or disagree with it, unless it names them
 /// already. Several points with the same verdict are counted.
@@ -19,10 +18,16 @@ pub(super) fn name_exceptions<'a>(
         .filter(|point| !result.named_points.contains(&point.at))
         .collect();
 
-    for (word, count) in occurrences(exceptions.iter().map(|point| point.verdict.word())) {
-        let mut same = exceptions
-            .iter()
-            .filter(|point| point.verdict.word() == word);
+    let mut verdicts = Vec::new();
+    for point in &exceptions {
+        if !verdicts.contains(&point.verdict) {
+            verdicts.push(point.verdict);
+        }
+    }
+
+    for verdict in verdicts {
+        let mut same = exceptions.iter().filter(|point| point.verdict == verdict);
+        let count = same.clone().count();
         let reversed = same
             .clone()
             .filter(|point| point.verdict == Verdict::Unclear && point.reversed)
@@ -36,7 +41,9 @@ pub(super) fn name_exceptions<'a>(
             _ if reversed == count => ", where the result points the other way".to_owned(),
             _ => format!(", at {reversed} of which the result points the other way"),
         };
-        result.seen = format!("{}; {word} at {place}{direction}", result.seen);
+        result
+            .seen
+            .push_finding(verdict, format!("at {place}{direction}"));
     }
 }
 
@@ -59,17 +66,14 @@ pub(super) fn at_best_point(judged: &[(String, VerdictWithEvidence)]) -> Verdict
             "this run does not include the sweep point that the claim names",
         );
     };
-    let seen = match (judged.len(), verdict.verdict) {
-        (1, _) => verdict.seen.clone(),
+    let prefix = match (judged.len(), verdict.verdict) {
+        (1, _) => String::new(),
         (count, Verdict::NotHeld) => {
-            format!(
-                "held at none of the {count} sweep points; at {point}: {}",
-                verdict.seen
-            )
+            format!("held at none of the {count} sweep points; at {point}: ")
         }
-        _ => format!("at {point}: {}", verdict.seen),
+        _ => format!("at {point}: "),
     };
-    VerdictWithEvidence::new(verdict.verdict, seen)
+    VerdictWithEvidence::new(verdict.verdict, verdict.seen.clone().with_prefix(&prefix))
         .naming((judged.len() > 1).then(|| point.clone()))
 }
 
@@ -142,27 +146,30 @@ pub(super) fn over_points(
         .filter(|_| all || first.verdict.confirms())
         .map(|found| (Verdict::Depends, found));
     let Some((verdict, (point, result))) = split.or(worst) else {
-        let seen = match first.verdict {
+        let prefix = match first.verdict {
             Verdict::Held | Verdict::Exceeded if all && count > 1 => {
-                format!("at all {count} points; at {first_point}: {}", first.seen)
+                format!("at all {count} points; at {first_point}: ")
             }
-            _ if all && count > 1 => format!("at {first_point}: {}", first.seen),
-            _ => first.seen,
+            _ if all && count > 1 => format!("at {first_point}: "),
+            _ => String::new(),
         };
-        return VerdictWithEvidence::new(first.verdict, seen)
+        return VerdictWithEvidence::new(first.verdict, first.seen.with_prefix(&prefix))
             .naming((all && count > 1).then_some(first_point));
     };
-    let word = match (first.is_above, result.is_above) {
-        (Some(true), Some(false)) => "below the claimed range",
-        (Some(false), Some(true)) => "above the claimed range",
-        _ => result.verdict.word(),
-    };
-    let prefix = if all {
-        format!("at {first_point}: ")
-    } else {
-        String::new()
-    };
-    let seen = format!("{prefix}{}; {word} at {point}: {}", first.seen, result.seen);
+    let mut seen = first.seen;
+    if all {
+        seen = seen.with_prefix(&format!("at {first_point}: "));
+    }
+    match (first.is_above, result.is_above) {
+        (Some(true), Some(false)) => {
+            seen.push_str(&format!("; below the claimed range at {point}"))
+        }
+        (Some(false), Some(true)) => {
+            seen.push_str(&format!("; above the claimed range at {point}"))
+        }
+        _ => seen.push_finding(result.verdict, format!("at {point}")),
+    }
+    seen.quote(&result.seen);
     VerdictWithEvidence::new(verdict, seen)
         .naming(all.then_some(first_point))
         .naming([point.clone()])
@@ -177,7 +184,7 @@ mod tests {
     fn verdict_is_depends_if_results_lie_on_both_sides_of_bounds() {
         let verdict = over_points(failed_points([99.4, 39.5]), true);
         assert_eq!(
-            (verdict.verdict, verdict.seen.as_str()),
+            (verdict.verdict, verdict.seen.to_string().as_str()),
             (
                 Verdict::Depends,
                 "at 99.4: seen; below the claimed range at 39.5: seen"
@@ -256,7 +263,7 @@ mod tests {
             VerdictWithEvidence::new(Depends, "so; not held at b: so").naming(["b".to_owned()]);
         name_exceptions(&mut verdict, points.iter());
         assert_eq!(
-            verdict.seen,
+            verdict.seen.to_string(),
             "so; not held at b: so; not held at c; unclear at 2 other points, at 1 of which the result points the other way"
         );
     }

@@ -54,7 +54,8 @@ pub(super) fn over_topologies(
         let fixed_draw = results.description.has_fixed_draws();
         let combined = VerdictWithEvidence {
             verdict,
-            seen: format!("on each of the {count} topologies, which says nothing about others"),
+            seen: format!("on each of the {count} topologies, which says nothing about others")
+                .into(),
             is_above: each[0].1.is_above,
             interval: envelope(&each),
             ..pooled
@@ -78,7 +79,7 @@ pub(super) fn over_topologies(
     });
     let combined = VerdictWithEvidence {
         verdict: Verdict::Depends,
-        seen: format!("over all topologies: {}", pooled.seen),
+        seen: pooled.seen.with_prefix("over all topologies: "),
         is_above: None,
         ..pooled
     };
@@ -142,16 +143,14 @@ fn envelope(each: &[TopologyFinding]) -> Option<(f64, f64)> {
 
 /// Adds the findings on the topologies, and their assumptions, to a combined finding.
 fn quoting(mut combined: VerdictWithEvidence, each: &[TopologyFinding]) -> VerdictWithEvidence {
-    let mut parts = vec![combined.seen];
     for (index, (name, finding)) in each.iter().enumerate() {
-        let word = finding.verdict.word();
-        parts.push(if index < MAX_QUOTED {
-            format!("{word} on {name}: {}", finding.seen)
-        } else {
-            format!("{word} on {name}")
-        });
+        combined
+            .seen
+            .push_finding(finding.verdict, format!("on {name}"));
+        if index < MAX_QUOTED {
+            combined.seen.quote(&finding.seen);
+        }
         combined.assumes.extend(&finding.assumes);
     }
-    combined.seen = parts.join("; ");
     combined
 }

@@ -126,17 +126,17 @@ fn counted<'a>(
         }
     }
     if exclusions.len() > 2 {
-        verdict.seen = trials.with_exclusions(verdict.seen);
-    } else {
-        verdict.seen.extend(exclusions);
+        exclusions = Vec::from_iter(trials.exclusions().map(|text| format!("; {text}")));
     }
+    verdict.seen.push_str(&exclusions.concat());
     if !gaps.is_empty() {
         let gaps = if gaps.len() > 2 {
             trials.to_string()
         } else {
             gaps.join("; ")
         };
-        verdict = VerdictWithEvidence::new(Verdict::Unclear, format!("{}; {gaps}", verdict.seen));
+        verdict.seen.push_str(&format!("; {gaps}"));
+        verdict = VerdictWithEvidence::new(Verdict::Unclear, verdict.seen);
     }
     VerdictWithEvidence { trials, ..verdict }
 }
@@ -506,7 +506,7 @@ mod tests {
             assert_eq!(found, verdict, "{bounds:?} {values:?}");
         }
         let seen = student(&metric()).between((0.9, 1.0), &on(0, values)).seen;
-        assert_eq!(seen, "95.0 ± 2.5 % (n = 3)");
+        assert_eq!(seen.to_string(), "95.0 ± 2.5 % (n = 3)");
     }
 
     #[test]
@@ -534,7 +534,10 @@ mod tests {
         let VerdictWithEvidence { verdict, seen, .. } =
             student(&metric()).growth((1.5, 2.5), (&large, &small));
         assert_eq!(verdict, Held);
-        assert_eq!(seen, "2.02 [1.93–2.07] times (21.5 % and 10.7 %; n = 3)");
+        assert_eq!(
+            seen.to_string(),
+            "2.02 [1.93–2.07] times (21.5 % and 10.7 %; n = 3)"
+        );
         for (bounds, small, verdict) in [
             ((0.0, 1.5), &small, NotHeld),
             ((0.0, 2.02), &small, Unclear),
@@ -614,7 +617,7 @@ mod tests {
         let VerdictWithEvidence { verdict, seen, .. } = above(&first, &second);
         assert_eq!(verdict, Held);
         let expected = "difference +1.7 ± 1.4 points (71.0 % and 69.3 %; paired, n = 3)";
-        assert_eq!(seen, expected);
+        assert_eq!(seen.to_string(), expected);
         for (case, first, second, verdict) in [
             ("less", &second, &first, NotHeld),
             ("equal", &first, &first, Unclear),

@@ -200,8 +200,8 @@ impl<'a> InvariantChecker<'a> {
     }
 
     fn absence(&self, record: &TrialRecord) -> Option<&'static str> {
-        let facts = &self.results.description.points[record.point].facts;
-        facts.report().validity(self.key).absence
+        let parameters = &self.results.description.points[record.point].report_parameters;
+        parameters.sections().validity(self.key).absence
     }
 
     /// Returns a flaw if late requests could have moved a single trial's value out of its bounds.

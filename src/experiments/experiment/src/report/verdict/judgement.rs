@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
+use super::evidence::Evidence;
 use crate::report::trial_counts::TrialCounts;
 use longhaul_report::statistics::DistributionAssumption;
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Verdict {
     /// The whole 95 % confidence interval is within the claimed bounds.
@@ -56,7 +57,6 @@ impl Verdict {
 
 /// The result of a claim at one sweep point.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct JudgedPoint {
     /// The swept values, as text.
     pub at: String,
@@ -73,7 +73,7 @@ pub struct JudgedPoint {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct VerdictWithEvidence {
     pub(super) verdict: Verdict,
-    pub(super) seen: String,
+    pub(super) seen: Evidence,
     /// `Some(true)` if the value is above its bounds, and `Some(false)` if it is below them.
     pub(super) is_above: Option<bool>,
     pub(super) assumes: BTreeSet<DistributionAssumption>,
@@ -88,7 +88,7 @@ pub(super) struct VerdictWithEvidence {
 }
 
 impl VerdictWithEvidence {
-    pub(super) fn new(verdict: Verdict, seen: impl Into<String>) -> Self {
+    pub(super) fn new(verdict: Verdict, seen: impl Into<Evidence>) -> Self {
         let seen = seen.into();
         Self {
             verdict,

@@ -8,7 +8,7 @@ use crate::report::results::RunResults;
 
 /// Makes a confirmed claim unclear if one of its strategies never had an occasion to violate it.
 pub(super) fn require(claim: &Claim, results: &RunResults, judged: &mut JudgedClaim) {
-    let kind = results.written().facts.report();
+    let kind = results.written().kind_sections();
     let occasions = claim
         .expectation
         .metric()
@@ -33,10 +33,10 @@ pub(super) fn require(claim: &Claim, results: &RunResults, judged: &mut JudgedCl
     };
 
     let noun = occasions.noun;
-    judged.seen = format!(
-        "{}; {} had no {noun} that could have violated it",
-        judged.seen, idle.name
-    );
+    let name = &idle.name;
+    judged.seen.push_str(&format!(
+        "; {name} had no {noun} that could have violated it"
+    ));
     judged.needs = Some(format!("trials with at least one {noun}"));
     judged.verdict = Verdict::Unclear;
     judged.may_miss = None;

@@ -5,6 +5,7 @@ use std::path::Path;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::report_parameters;
 use crate::plan::{NodeDraw, NodeDraws};
 use crate::run::description::RunDescription;
 use crate::run::error::DirectoryError;
@@ -80,6 +81,7 @@ fn convert_v1(document: &mut Value, run: &Path) -> serde_json::Result<()> {
         fields.insert("rules".to_owned(), json!(rules));
         fields.insert("draws".to_owned(), json!(stored.node_draws()));
     }
+    report_parameters::convert_v1(document);
     Ok(())
 }
 

@@ -12,11 +12,14 @@
 //!
 //! Resuming or merging adds today's files to such a run, so each file is converted by itself.
 
+mod caveats;
 mod description;
 mod failure;
 mod job;
 mod outline;
+mod report_parameters;
 
+pub(super) use caveats::caveat_subjects;
 pub(super) use description::{comparable, description, has_damage, has_jitter, has_rates};
 pub(super) use failure::failure;
 pub(crate) use job::job_record;

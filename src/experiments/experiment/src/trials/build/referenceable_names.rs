@@ -20,7 +20,7 @@ impl ParsedPlan<'_> {
             strategies: self.strategy_names(&parts.strategies),
             topologies: self.topology_names(),
             has_scenario: parameters.is_some(),
-            by_request: parameters.and_then(|parameters| parameters.report().by_request()),
+            by_request: parameters.and_then(|parameters| parameters.sections().by_request()),
             axes: self.document.sweep.iter().map(SweepAxis::new).collect(),
         }
     }

@@ -293,7 +293,7 @@ mod tests {
         });
         let VerdictWithEvidence { verdict, seen, .. } =
             locate(bounds, ("one", "other"), points.collect());
-        (verdict, seen)
+        (verdict, seen.to_string())
     }
 
     /// At 437.5 requests/s, a central scheduler with its queue adds as much latency as nine

@@ -1,4 +1,4 @@
-//! Marks for single trials and for invalid means.
+//! Draws the single trials behind a mean as dots, or as a box if there are many.
 
 use super::Line;
 use super::axes::PlotArea;
@@ -10,39 +10,6 @@ use crate::statistics::FiveNumberSummary;
 pub const MAX_TRIAL_DOTS: usize = 12;
 /// Width of a box, and of the strip over which dots are spread.
 const WIDTH: f64 = 13.0;
-/// Number of categories per style.
-const STRIDE: usize = 1 << 24;
-
-/// The way in which a line or bar is drawn. Like the dash pattern, it is part of the category,
-/// because the released chart types cannot take new fields.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MarkStyle {
-    Plain,
-    /// A faint line with hollow markers behind the plain lines, or a hollow bar.
-    Invalid,
-    /// Unconnected dots or a box for each run of points with the same x. Only for lines.
-    Trials,
-}
-
-impl MarkStyle {
-    /// Returns the category with this style and the colour and marker of `plain`.
-    pub fn category(self, plain: usize) -> usize {
-        match self {
-            Self::Plain => plain,
-            Self::Invalid => plain + STRIDE,
-            Self::Trials => plain + 2 * STRIDE,
-        }
-    }
-
-    /// Splits a category into its style and its plain category.
-    pub(super) fn split(category: usize) -> (Self, usize) {
-        match category / STRIDE {
-            1 => (Self::Invalid, category % STRIDE),
-            2 => (Self::Trials, category % STRIDE),
-            _ => (Self::Plain, category),
-        }
-    }
-}
 
 pub(super) fn draw_trials(svg: &mut SvgWriter, area: &PlotArea, line: &Line) {
     let colour = category(line.category);
@@ -87,7 +54,7 @@ pub(super) fn draw_trials(svg: &mut SvgWriter, area: &PlotArea, line: &Line) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plot::{Axis, LineChart, LinePoint, lines};
+    use crate::plot::{Axis, LineChart, LinePoint, MarkStyle, lines};
 
     #[test]
     fn few_trials_are_dots_and_many_are_a_box() {
@@ -95,13 +62,13 @@ mod tests {
         let points = trials.map(|(x, y)| LinePoint::upright(x, f64::from(y), (0.0, 0.0)));
         let svg = lines(&LineChart {
             title: String::new(),
+            panel: None,
             subtitle: Vec::new(),
             x: Axis::over("x", [0.0, 3.0]),
             y: Axis::over("y", [0.0, 13.0]),
             lines: vec![Line {
-                name: String::new(),
-                category: MarkStyle::Trials.category(1),
-                points: points.collect(),
+                style: MarkStyle::Trials,
+                ..Line::new("", 1, points.collect())
             }],
             events: Vec::new(),
             bounds: Vec::new(),
