@@ -5,8 +5,8 @@
 //! to the old pods.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
 
+use longhaul_core::yaml;
 use serde_json::{Value, json};
 
 use super::Recommendation;
@@ -84,7 +84,7 @@ impl AffinityPatch {
             patch.nodes.insert(name.to_owned(), nodes);
         }
         let served = snapshot.served_workloads();
-        let mut list = String::new();
+        let mut list = Vec::new();
         for deployment in &snapshot.deployments {
             let name = &deployment.metadata.name;
             let Some(nodes) = patch.nodes.get(name) else {
@@ -109,12 +109,8 @@ impl AffinityPatch {
             }
             let file = format!("{name}-affinity.yaml");
             let namespaces = target_namespaces(snapshot, &workloads, name);
-            let _ = writeln!(
-                list,
-                "  - path: {file}\n    target: {{kind: Deployment, name: {}, namespace: {}}}",
-                json!(name),
-                json!(namespaces)
-            );
+            let target = json!({"kind": "Deployment", "name": name, "namespace": namespaces});
+            list.push(json!({"path": file, "target": target}));
             let spread = spread_terms(snapshot, deployment, nodes, workloads[name].len())
                 .unwrap_or_else(|why| {
                     patch.warnings.push(format!(
@@ -134,15 +130,24 @@ impl AffinityPatch {
         patch
     }
 
-    fn add_component(&mut self, patches: &str, snapshot: &ClusterSnapshot, found: &Recommendation) {
-        let header = "apiVersion: kustomize.config.k8s.io/v1alpha1\nkind: Component\npatches:";
-        let mut text = format!("{header}\n{patches}");
+    fn add_component(
+        &mut self,
+        patches: &[Value],
+        snapshot: &ClusterSnapshot,
+        found: &Recommendation,
+    ) {
+        let mut component = json!({
+            "apiVersion": "kustomize.config.k8s.io/v1alpha1",
+            "kind": "Component",
+            "patches": patches,
+        });
         if !found.moves.is_empty() {
-            let _ = writeln!(text, "transformers: [{NAME_CHECK}]");
+            component["transformers"] = json!([NAME_CHECK]);
             self.files
                 .push((NAME_CHECK.to_owned(), name_check(snapshot, found)));
         }
-        self.files.push(("kustomization.yaml".to_owned(), text));
+        self.files
+            .push(("kustomization.yaml".to_owned(), yaml::to_string(&component)));
     }
 }
 
@@ -184,7 +189,8 @@ fn name_check(snapshot: &ClusterSnapshot, found: &Recommendation) -> String {
             check,
             kind_change(name, &namespaces, CHECKED_KIND, "Deployment"),
         ] {
-            let _ = writeln!(text, "---\n{}", yaml_lines(&transformer).join("\n"));
+            text += "---\n";
+            text += &yaml::to_string(&transformer);
         }
     }
     text
@@ -312,33 +318,5 @@ fn render(deployment: &Deployment, terms_by_kind: &[Vec<Value>; 3]) -> String {
             patch["spec"]["template"]["spec"]["affinity"][kind][PREFERRED] = json!(terms);
         }
     }
-    yaml_lines(&patch).join("\n") + "\n"
-}
-
-/// Formats a value in YAML's block style. Scalars and lists of strings are written as JSON.
-fn yaml_lines(value: &Value) -> Vec<String> {
-    let mut lines = Vec::new();
-    for item in value.as_array().into_iter().flatten() {
-        let prefixes = std::iter::once("- ").chain(std::iter::repeat("  "));
-        lines.extend(
-            prefixes
-                .zip(yaml_lines(item))
-                .map(|(prefix, line)| format!("{prefix}{line}")),
-        );
-    }
-    for (key, field) in value.as_object().into_iter().flatten() {
-        // The keys of labels are arbitrary, and may need quotes.
-        let nested = if key == "matchLabels" {
-            Vec::new()
-        } else {
-            yaml_lines(field)
-        };
-        lines.push(if nested.is_empty() {
-            format!("{key}: {field}")
-        } else {
-            format!("{key}:")
-        });
-        lines.extend(nested.iter().map(|line| format!("  {line}")));
-    }
-    lines
+    yaml::to_string(&patch)
 }

@@ -130,8 +130,12 @@ fn patch_keeps_own_terms_replaces_earlier_ones_and_spares_local_data() {
         })
     );
     let (_, component) = patch.files.last().unwrap();
-    assert!(component.contains(r#"name: "cart", namespace: "shop|default""#));
-    assert!(component.contains("check-names.yaml"));
+    let component: Value = longhaul_core::yaml::parse(component.as_bytes()).unwrap();
+    assert_eq!(
+        component["patches"][1]["target"],
+        json!({"kind": "Deployment", "name": "cart", "namespace": "shop|default"})
+    );
+    assert_eq!(component["transformers"], json!(["check-names.yaml"]));
     snapshot.deployments[1] = object(crate::test_fixtures::deployment("cart", 1), &cart);
     assert_eq!(
         AffinityPatch::new(&snapshot, &traffic, &found).files,
