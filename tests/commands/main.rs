@@ -22,6 +22,7 @@ mod impairment_docs;
 mod kernel_source;
 mod kubernetes_jobs;
 mod kubernetes_recording;
+mod kubernetes_upgrade;
 mod limits;
 mod log;
 mod matrix_cli;

@@ -75,7 +75,7 @@ fn is_new(metadata: &Metadata) -> bool {
         .is_some_and(|created| now.since(created) < START_TIMEOUT)
 }
 
-fn is_running(pod: &Pod) -> bool {
+pub(crate) fn is_running(pod: &Pod) -> bool {
     pod.phase() == "Running" && !pod.is_terminating()
 }
 

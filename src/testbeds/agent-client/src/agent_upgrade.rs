@@ -13,8 +13,9 @@ use super::{EXIT_TIMEOUT, HostConnection, HostTestbed, agent_push, ssh_scripts};
 use crate::inventory::Inventory;
 use longhaul_core::message::Message;
 use longhaul_core::topology::NodeIndex;
-use longhaul_testbed::TestbedError;
+use longhaul_testbed::node_loss::LossKind;
 use longhaul_testbed::phrases::first_items;
+use longhaul_testbed::{ErrorKind, TestbedError};
 
 /// The occasions on which a command copies this program to hosts, and replaces their keepers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -159,11 +160,31 @@ impl HostTestbed {
             (HandshakeError::Failed(_), None) => error.to_string(),
         };
         self.lose(node, &why);
+        if *error == HandshakeError::OtherProtocol
+            && self.starter.ssh.is_exec()
+            && let HostConnection::Lost(loss) = &mut self.connections[node]
+        {
+            loss.kind = LossKind::OtherProtocol;
+        }
+    }
+
+    /// Fails if an agent's pod has an image of another protocol. Such an agent must not count as
+    /// one that is down, because it keeps applying the objects that the command writes.
+    pub(super) fn refuse_other_images(&self) -> Result<(), TestbedError> {
+        for (node, connection) in self.nodes.iter().zip(&self.connections) {
+            if let HostConnection::Lost(loss) = connection
+                && loss.kind == LossKind::OtherProtocol
+            {
+                let message = format!("`{}`: {}", node.name, loss.message);
+                return Err(TestbedError::new(ErrorKind::Unsupported, message));
+            }
+        }
+        Ok(())
     }
 
     fn upgrade_step(&self, node: NodeIndex) -> &'static str {
         if self.starter.ssh.is_exec() {
-            "load the image of this version, and apply its manifests again"
+            "load the image of this version, apply its manifests, and delete the agents' pods"
         } else if self.is_ssh_host(node) {
             "upgrade it with `longhaul status --hosts … --push`"
         } else {

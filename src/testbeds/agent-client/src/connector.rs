@@ -18,6 +18,7 @@ pub fn connect_target(
     adapter: impl FnOnce(&HostTestbed) -> Box<dyn TestbedAdapter>,
 ) -> Result<ConnectedTestbed, TestbedError> {
     let hosts = HostTestbed::connect(inventory, &shell, version())?;
+    hosts.refuse_other_images()?;
     let adapter = adapter(&hosts);
     let inventory = inventory.clone();
     let connector = Arc::new(move || {

@@ -17,6 +17,8 @@ pub enum LossKind {
     Refused,
     /// The same for a jump host, which the message names.
     RefusedByJumpHost,
+    /// The image of the agent's pod speaks another protocol.
+    OtherProtocol,
     #[default]
     Other,
 }

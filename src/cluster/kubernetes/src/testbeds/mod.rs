@@ -1,6 +1,7 @@
 //! Testbed adapters for the nodes and the pods of a cluster. Both use the user's `kubectl`. Delays
 //! that outlive a command are stored as objects, which the agents apply.
 
+mod agent_protocol;
 mod background_lookup;
 mod delay_objects;
 mod exempt_services;

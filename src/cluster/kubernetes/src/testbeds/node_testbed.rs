@@ -10,7 +10,7 @@ use std::time::SystemTime;
 
 use self::adapter::NodeTestbedAdapter;
 use super::node_delays_client::NodeDelaysClient;
-use super::{NodeMap, host, identity, inventory, pod_cleanup};
+use super::{NodeMap, agent_protocol, host, identity, inventory, pod_cleanup};
 use crate::kubectl::{Kubectl, KubectlError, TESTBED, TestbedNode, node_name};
 use crate::node_delays::repels_agents;
 use crate::{DELAYS_KIND, PodNetworks};
@@ -213,6 +213,9 @@ impl NodeSelection {
     }
 
     fn connect_nodes(&self, nodes: Vec<TestbedNode>) -> Result<ConnectedTestbed, TestbedError> {
+        let is_used = |name: &str| nodes.iter().any(|node| node.name == name);
+        agent_protocol::check(&self.kubectl, TESTBED, is_used)?;
+
         let shell = RemoteShell::Exec(self.kubectl.exec_in_set(TESTBED)?);
         connect_target(identity("--kube", "node"), &hosts(&nodes)?, shell, |_| {
             Box::new(NodeTestbedAdapter::new(self.clone(), nodes))
@@ -263,6 +266,15 @@ fn without_testbed(deleted: usize) -> String {
 }
 
 impl NodeSelection {
+    fn sweep_agents(
+        &self,
+        nodes: &[TestbedNode],
+        dry_run: bool,
+    ) -> Result<CleanupReport, TestbedError> {
+        let shell = RemoteShell::Exec(self.kubectl.exec_in_set(TESTBED)?);
+        sweep_hosts(&hosts(nodes)?, &shell, false, dry_run)
+    }
+
     fn sweep_nodes(&self, dry_run: bool) -> Result<CleanupReport, TestbedError> {
         let (deleted, nodes) = if dry_run {
             (0, Some(self.nodes(ConnectPurpose::Inspect)?))
@@ -270,10 +282,7 @@ impl NodeSelection {
             self.delete_objects()?
         };
         let mut report = match nodes {
-            Some(nodes) => {
-                let shell = RemoteShell::Exec(self.kubectl.exec_in_set(TESTBED)?);
-                sweep_hosts(&hosts(&nodes)?, &shell, false, dry_run)?
-            }
+            Some(nodes) => self.sweep_agents(&nodes, dry_run)?,
             None => CleanupReport {
                 removed: vec![without_testbed(deleted)],
                 ..CleanupReport::default()

@@ -88,6 +88,7 @@ impl PodSelection {
         let wanted = self.object(delays, DelayExpiry::Until(until))?;
         let selected = self.check_regions(delays)?;
         self.check_namespaces()?;
+        self.check_agents()?;
 
         let (object, earlier) = self.place(wanted)?;
         let task = validated(&object)?;

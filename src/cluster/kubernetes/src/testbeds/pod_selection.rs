@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::delay_objects::write_one;
 use super::pod_delays_objects::{self, PodDelaysObject, canonical};
-use super::{AGENT_TIMEOUT, POLL_INTERVAL};
+use super::{AGENT_TIMEOUT, POLL_INTERVAL, agent_protocol};
 use crate::delay_lifetime::set_end;
 use crate::kubectl::KubectlError;
 use crate::kubectl::{Kubectl, text};
@@ -216,6 +216,12 @@ impl PodSelection {
             }
         }
         Ok(object)
+    }
+
+    /// Fails unless all agents can read the objects that this version writes. Each of them reads
+    /// every object, as a selected pod may start on any node.
+    pub(super) fn check_agents(&self) -> Result<(), TestbedError> {
+        agent_protocol::check(&self.kubectl, PODS, |_| true)
     }
 
     /// Fails unless every selected namespace after the first has the label that allows delays. The

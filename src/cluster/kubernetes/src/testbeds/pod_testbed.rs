@@ -8,7 +8,7 @@ use super::pod_adapter::PodTestbedAdapter;
 use super::pod_delays_objects::PodDelaysObject;
 use super::pod_selection::{PodSelection, undelayable};
 use super::target_ports::missed_services;
-use super::{host, inventory, pod_identity};
+use super::{agent_protocol, host, inventory, pod_identity};
 use crate::pod_delays_validation::ValidatedPodDelays;
 use crate::pod_discovery::SelectedPods;
 use crate::{PODS, PodError, RegionPod, cluster_ip_delays};
@@ -47,6 +47,7 @@ impl PodSelection {
     }
 
     fn connect_pods(&self, selected: SelectedPods) -> Result<ConnectedTestbed, TestbedError> {
+        self.check_agents()?;
         let (inventory, shell) = self.hosts(&selected)?;
         connect_target(pod_identity(), &inventory, shell, |hosts| {
             Box::new(PodTestbedAdapter::new(self.clone(), selected, hosts))
@@ -85,7 +86,9 @@ impl TestbedSelection for PodSelection {
         let selected = self.select(ConnectPurpose::Inspect)?;
         if !selected.pods.is_empty() {
             // A pod whose node has no agent needs no clearing, as delays end when the agent exits.
-            lines.extend(self.connect_pods(selected)?.clear()?.lines);
+            let (inventory, shell) = self.hosts(&selected)?;
+            let sweep = || sweep_hosts(&inventory, &shell, false, false);
+            lines.extend(agent_protocol::clear(self.connect_pods(selected), sweep)?.lines);
         } else if lines.is_empty() {
             return Err(self.choice(false).no_pods().into());
         }
@@ -174,6 +177,7 @@ impl DelayDeclaration for PodSelection {
             }
         }
         self.check_namespaces()?;
+        self.check_agents()?;
         let (object, earlier) = self.place(object)?;
         self.replace(&object, earlier.as_ref())?;
         let (object, selected) = self.wait_for_agents(&PodDelaysObject::new(object))?;

@@ -19,9 +19,6 @@ use longhaul_agent::replay::now_ns;
 use longhaul_core::sanitize::OneLine;
 use nix::unistd::{Uid, gethostname};
 
-/// The words that identify the error of a held node, also in the status of a cluster's object.
-pub const HELD_BY: &str = "is held by";
-
 /// Environment variable through which `longhaul ci` shares its lock with the commands that its test
 /// runs.
 pub const HOLDER_VARIABLE: &str = "LONGHAUL_HOLDER";
@@ -64,7 +61,7 @@ pub fn held_error(what: &str, by: &str, since: &str) -> TestbedError {
     TestbedError::new(
         ErrorKind::Held,
         format!(
-            "{what} {HELD_BY} {} since {}; stop that first, or change the delays with `longhaul \
+            "{what} is held by {} since {}; stop that first, or change the delays with `longhaul \
              set`",
             OneLine(by),
             OneLine(since)

@@ -4,9 +4,9 @@ use std::io::Write;
 
 use super::super::node_delays_client::row_specs;
 use super::super::target_ports::{all_port_mappings, missed_services};
-use super::super::{pod_cleanup, pod_delays_objects};
+use super::super::{agent_protocol, pod_cleanup, pod_delays_objects};
 use super::{NodeSelection, hosts, without_testbed};
-use crate::DELAYS_KIND;
+use crate::{DELAYS_KIND, TESTBED};
 use longhaul_core::message::{Message, results};
 use longhaul_core::topology::NodeName;
 use longhaul_network::intended::{IntendedNetwork, LookupNode};
@@ -42,12 +42,13 @@ impl TestbedSelection for NodeSelection {
         let mut report = match self.delete_objects()? {
             (deleted, None) => OperationReport::success(without_testbed(deleted)),
             (deleted, Some(nodes)) => {
-                let mut testbed = self.connect_nodes(nodes)?;
-                let cleared = testbed.clear()?;
+                let testbed = self.connect_nodes(nodes.clone());
+                let cleared = agent_protocol::clear(testbed, || self.sweep_agents(&nodes, false))?;
                 match deleted {
                     0 => cleared,
                     _ => OperationReport::success(format!(
-                        "cleared {testbed}: deleted the {DELAYS_KIND} objects of {deleted} nodes"
+                        "cleared testbed `{TESTBED}`: deleted the {DELAYS_KIND} objects of \
+                         {deleted} nodes"
                     )),
                 }
             }
