@@ -139,9 +139,9 @@ fn each_measurement_is_recorded_once() {
 }
 
 #[test]
-fn outages_gaps_and_older_agents_are_distinguished() {
+fn outages_gaps_and_statuses_without_counts_are_distinguished() {
     let cluster = Cluster::new();
-    let mut objects = cluster.objects([60, 1_800, 60]);
+    let mut objects = cluster.objects([60; 3]);
     objects[0]["status"]["paths"][1] = json!({"to": "c", "lost": 20, "probes": 20});
     objects[1]["status"]["paths"] = json!([{"to": "a", "p50": "40ms", "lost": 19}]);
     cluster.publish(&objects);
