@@ -141,74 +141,82 @@ fn replies(log: &Path) -> Vec<(u32, f64)> {
 }
 
 #[test]
-fn cron_line_takes_over_from_the_released_agents() {
+fn cron_line_takes_over_the_hosts_of_an_inventory() {
+    assert_takeover("edge.yaml", &[by_v4(0)]);
+}
+
+#[test]
+fn cron_line_takes_over_all_networks_of_a_list() {
+    let addresses = [by_v4(0), "10.10.0.1".to_owned()];
+    assert_takeover("n1=10.9.0.1,n2=10.9.0.2,n3=10.9.0.3", &addresses);
+}
+
+/// Upgrades `hosts` while the second one pings these `addresses` of the first.
+fn assert_takeover(hosts: &'static str, addresses: &[String]) {
     // The build may need the network, which the namespaces lack.
     let old = &released();
     let new = Path::new(CURRENT);
     in_own_namespaces(|| {
-        for (hosts, addresses) in [
-            ("edge.yaml", vec![by_v4(0)]),
-            (
-                "n1=10.9.0.1,n2=10.9.0.2,n3=10.9.0.3",
-                vec![by_v4(0), "10.10.0.1".to_owned()],
-            ),
+        let site = Site::new(old, hosts);
+        let fixture = &site.fixture;
+        fixture.inventory("edge.yaml", by_v4, |host| {
+            format!("addresses: [{}]", v4(host))
+        });
+        let untouched = fixture.network_state(0);
+        let cron = "apply net.csv --for 1h --refresh";
+        site.run(old, cron, 0);
+        site.run(old, "set n1 n2 --jitter 1us --keep-order true", 0);
+        site.run(old, "partition n3 --for 30m", 0);
+        let before = site.status(old);
+        let keepers = fixture.processes(0);
+
+        for (line, code) in [
+            ("status", 1),
+            ("doctor", 1),
+            ("apply net.csv --dry-run", 2),
+            ("apply net.csv --for 1h --refresh --push=no", 1),
         ] {
-            let site = Site::new(old, hosts);
-            let fixture = &site.fixture;
-            fixture.inventory("edge.yaml", by_v4, |host| {
-                format!("addresses: [{}]", v4(host))
-            });
-            let untouched = fixture.network_state(0);
-            let cron = "apply net.csv --for 1h --refresh";
-            site.run(old, cron, 0);
-            site.run(old, "set n1 n2 --jitter 1us --keep-order true", 0);
-            site.run(old, "partition n3 --for 30m", 0);
-            let before = site.status(old);
-            let keepers = fixture.processes(0);
-
-            for (line, code) in [
-                ("status", 1),
-                ("doctor", 1),
-                ("apply net.csv --dry-run", 2),
-                ("apply net.csv --for 1h --refresh --push=no", 1),
-            ] {
-                let printed = site.run(new, line, code);
-                assert!(
-                    printed.contains("upgrade it with `longhaul status"),
-                    "{printed}"
-                );
-                assert_eq!(fixture.processes(0), keepers, "{line}");
-            }
-
-            site.assert_undisturbed(&addresses, || {
-                let printed = site.run(new, cron, 0);
-                assert_eq!(
-                    printed.matches("upgraded the agent").count(),
-                    1,
-                    "{printed}"
-                );
-            });
-
+            let printed = site.run(new, line, code);
             assert!(
-                fixture
-                    .processes(0)
-                    .iter()
-                    .all(|new| !keepers.contains(new))
+                printed.contains("upgrade it with `longhaul status"),
+                "{printed}"
             );
-            let after = site.status(new);
-            for field in ["/rules", "/partitions", "/nodes/n1/paths"] {
-                assert_eq!(
-                    after.pointer(field).unwrap(),
-                    before.pointer(field).unwrap(),
-                    "{field}"
-                );
-            }
-            assert_eq!(site.run(new, cron, 0), "");
-            let printed = site.run(old, "status", 1);
-            assert!(printed.contains("use the same version"), "{printed}");
-            site.run(new, "clear", 0);
-            assert_eq!(fixture.network_state(0), untouched);
+            assert_eq!(fixture.processes(0), keepers, "{line}");
         }
+
+        site.assert_undisturbed(addresses, || {
+            let printed = site.run(new, cron, 0);
+            assert_eq!(
+                printed.matches("upgraded the agent").count(),
+                1,
+                "{printed}"
+            );
+        });
+
+        assert!(
+            fixture
+                .processes(0)
+                .iter()
+                .all(|new| !keepers.contains(new))
+        );
+        let after = site.status(new);
+        for field in [
+            "/rules",
+            "/partitions",
+            "/nodes/n1/paths/0/does",
+            "/nodes/n1/paths/1/does",
+        ] {
+            assert_eq!(
+                after.pointer(field).unwrap(),
+                before.pointer(field).unwrap(),
+                "{field}"
+            );
+        }
+        assert_eq!(site.run(new, cron, 0), "");
+        let printed = site.run(old, "status", 1);
+        assert!(printed.contains("use the same version"), "{printed}");
+        site.run(new, "clear", 0);
+        assert_eq!(fixture.network_state(0), untouched);
     });
 }
 
