@@ -83,13 +83,7 @@ fn assert_reported(name: &str) -> TempDir {
     let metrics = text(folder.path().join("paper/metrics.csv"));
     for line in text(stored(name).join("metrics.csv")).lines() {
         // New columns follow the released ones.
-        let mut prefix = format!("{line},");
-        // These metrics of `chains` were stored with placeholders for their units.
-        if line.contains(",energy,") {
-            prefix = prefix.replace(",times,", ",J,");
-        } else if line.contains(",emissions,") {
-            prefix = prefix.replace(",count,", ",µg,");
-        }
+        let prefix = format!("{line},");
         assert!(
             metrics.lines().any(|row| row.starts_with(&prefix)),
             "{name}: no {line}"
