@@ -15,9 +15,11 @@
 
 #![warn(missing_docs)]
 
-#[doc(hidden)]
-pub mod cli;
+mod cli;
 
+// The integration tests walk the commands and their options.
+#[doc(hidden)]
+pub use cli::Cli;
 pub use cli::Commands;
 
 /// Returns the `longhaul` command line, to which you can add your own policies:
@@ -53,7 +55,8 @@ pub mod balance {
     /// The best possible weights, computed with complete information, and the regret of others.
     pub mod oracle {
         pub use longhaul_policies::balance::oracle::{
-            Best, Demand, OracleError, PerSecond, ServiceTime, best_shares, chances, regret,
+            Best, Demand, OracleError, PerSecond, ServiceTime, best_alone, best_shares, chances,
+            regret, variation,
         };
     }
 }

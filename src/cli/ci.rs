@@ -130,7 +130,7 @@ pub(super) struct CiArgs {
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
     /// Output directory for ci.json, junit.xml, measure.json and the logs of a lab's programs
-    #[arg(long = "output", short, alias = "out", value_name = "DIR")]
+    #[arg(long = "output", short, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Leave the Compose project running at the end, with its delays removed
     #[arg(long)]

@@ -42,7 +42,8 @@ impl Commands {
         self
     }
 
-    /// Runs the command line, as [`main`](super::main) does.
+    /// Runs the command line. Returns 0 for success, 1 if a check failed, and 2 for an input or
+    /// system error.
     pub fn main(self) -> ExitCode {
         match self.add() {
             Ok(()) => super::main(),

@@ -43,7 +43,7 @@ pub(super) struct HistoryArgs {
     #[arg(long, value_name = "NAME", value_parser = ["linearizable", "noLostWrites"])]
     check: Vec<String>,
     /// New directory for the marked operations, as operations.csv and operations.svg
-    #[arg(long, short, alias = "out", value_name = "DIR")]
+    #[arg(long, short, value_name = "DIR")]
     output: Option<PathBuf>,
     #[command(flatten)]
     json: JsonOutputArgs,

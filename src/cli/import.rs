@@ -34,7 +34,7 @@ pub(super) struct ImportArgs {
     #[arg(value_name = "TRACES")]
     traces: PathBuf,
     /// Application file to write
-    #[arg(long, short, alias = "out", value_name = "FILE")]
+    #[arg(long, short, value_name = "FILE")]
     output: PathBuf,
 }
 

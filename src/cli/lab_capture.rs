@@ -32,7 +32,7 @@ pub(super) struct CaptureArgs {
     #[arg(add = shell_completion::nodes())]
     node: String,
     /// File to write, in the pcap format; - writes to standard output
-    #[arg(long, short, alias = "out", value_name = "FILE")]
+    #[arg(long, short, value_name = "FILE")]
     output: PathBuf,
     /// Stop after this many packets [default: at Ctrl-C, or when the lab stops]
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]

@@ -21,7 +21,7 @@ pub(super) struct ForwardArgs {
     #[arg(long, add = shell_completion::labs())]
     name: Option<String>,
     /// Open the forwarded connections from this node, so that its delays and partitions affect them
-    #[arg(long = "client", alias = "from", value_name = "NODE", add = shell_completion::nodes())]
+    #[arg(long = "client", value_name = "NODE", add = shell_completion::nodes())]
     from: Option<String>,
     /// Ports to forward, as `[ADDRESS:]LOCAL_PORT:NODE:NODE_PORT`, such as 8080:n1:80. Local port 0
     /// picks a free port

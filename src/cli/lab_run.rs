@@ -43,7 +43,7 @@ pub(super) struct RunArgs {
     timeout: Option<Span>,
     /// New directory for the files that the command writes to `$LONGHAUL_RESULTS` [default:
     /// runs/NAME-TIME]
-    #[arg(long = "output", short, alias = "out", value_name = "DIR")]
+    #[arg(long = "output", short, value_name = "DIR")]
     out: Option<PathBuf>,
     #[command(flatten)]
     kernel: VirtualTimeArgs,

@@ -61,12 +61,7 @@ pub(super) struct LoadArgs {
     #[arg(value_name = "URL")]
     url: Uri,
     /// Request rate of each client
-    #[arg(
-        long = "request-rate",
-        alias = "rate",
-        value_name = "N/s",
-        default_value = "10/s"
-    )]
+    #[arg(long = "request-rate", value_name = "N/s", default_value = "10/s")]
     rate: RequestRate,
     /// Number of clients, each with its own connections
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=100_000))]
@@ -96,7 +91,7 @@ pub(super) struct LoadArgs {
     #[arg(long)]
     start_on_input: bool,
     /// Latency objective: a 2xx response within this time counts as good
-    #[arg(long = "slo", alias = "within", value_name = "DURATION", default_value = "80ms", value_parser = time(Span::ZERO, YEAR))]
+    #[arg(long = "slo", value_name = "DURATION", default_value = "80ms", value_parser = time(Span::ZERO, YEAR))]
     within: Span,
     /// Fail unless this percentage of each client's requests meets --slo, such as 90%
     #[arg(long, value_name = "PERCENT", value_parser = parse_share)]

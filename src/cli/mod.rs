@@ -33,7 +33,7 @@ mod lab_up;
 mod list_policies;
 mod load;
 mod man_and_completions;
-pub mod matrix;
+mod matrix;
 mod measure;
 mod measurement_output;
 mod merge;
@@ -182,7 +182,7 @@ enum CliCommand {
 
 /// Runs the command line and returns the exit code: 0 for success, 1 if a check failed, 2 for an
 /// input or system error.
-pub fn main() -> ExitCode {
+fn main() -> ExitCode {
     shell_completion::answer_shell();
     program::start(env!("LONGHAUL_VERSION"));
     reset_sigchld();

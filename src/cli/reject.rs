@@ -45,7 +45,7 @@ pub(super) struct RejectArgs {
     #[arg(value_name = "SERVER", add = shell_completion::nodes())]
     server: Option<String>,
     /// Reject only the connections from these nodes
-    #[arg(long = "client", alias = "from", value_name = "NODE", add = shell_completion::nodes())]
+    #[arg(long = "client", value_name = "NODE", add = shell_completion::nodes())]
     from: Option<String>,
     /// Drop all packets of the open connections without a reset, and accept new connections
     #[arg(long)]

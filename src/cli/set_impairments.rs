@@ -94,7 +94,7 @@ pub(super) struct SetArgs {
     #[arg(long, hide = true, conflicts_with_all = ["link", "fail", "repair"])]
     tag: Option<u64>,
     /// Impairment file that defines the regions used in FROM and TO
-    #[arg(long = "region-file", alias = "regions", value_name = "FILE")]
+    #[arg(long = "region-file", value_name = "FILE")]
     regions: Option<PathBuf>,
     #[command(flatten)]
     target: TestbedSelectionArgs,

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use clap::CommandFactory;
-use longhaul::cli::Cli;
+use longhaul::Cli;
 use longhaul_harness::programs;
 
 use crate::documented_commands::{commands_in, parse_error};

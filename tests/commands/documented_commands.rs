@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use clap::CommandFactory;
 use clap::error::ErrorKind;
-use longhaul::cli::Cli;
+use longhaul::Cli;
 use longhaul_console::json_option;
 
 thread_local! {

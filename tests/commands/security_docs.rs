@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 use clap::CommandFactory;
-use longhaul::cli::Cli;
+use longhaul::Cli;
 use serde_json::Value;
 
 const PAGE: &str = include_str!("../../SECURITY.md");

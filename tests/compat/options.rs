@@ -1,7 +1,7 @@
 //! Tests that every command and option in the help of the last release is still accepted.
 
 use clap::{Command, CommandFactory};
-use longhaul::cli::Cli;
+use longhaul::Cli;
 use longhaul_harness::fixtures;
 
 /// Returns `true` if `line`, such as `lab up --detach`, names a command or one of its options.

@@ -28,7 +28,7 @@ struct Input {
 
 /// Returns the inputs of each visible command that has no subcommands.
 fn commands() -> BTreeMap<String, Vec<Input>> {
-    let mut root = longhaul::cli::Cli::command();
+    let mut root = longhaul::Cli::command();
     root.build();
     let mut found = BTreeMap::new();
     let mut pending = vec![(String::new(), &root)];

@@ -7,7 +7,7 @@ use std::process::{Command, Output};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use clap::CommandFactory;
-use longhaul::cli::Cli;
+use longhaul::Cli;
 use longhaul_harness::{executable, manual};
 
 use super::user::describe;

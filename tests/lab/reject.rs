@@ -153,7 +153,7 @@ fn ends_like_a_partition() {
         user.succeed(ending);
         connect(&user, ["a", "db", "80"], "open");
     }
-    // Scripts of earlier versions undo the rejection themselves.
+    // Undoing a rejection that has already ended is no error.
     user.succeed(&["reject", "db", "--clear"]);
 
     user.succeed(&["apply", "net.csv", "--for", "3s"]);

@@ -83,12 +83,7 @@ struct RegionsArgs {
     #[arg(long, value_name = "N", default_value_t = 20)]
     nodes: usize,
     /// One-way delay between nodes in the same region
-    #[arg(
-        long = "local-delay",
-        alias = "within",
-        value_name = "DELAY",
-        default_value = "0.7ms"
-    )]
+    #[arg(long = "local-delay", value_name = "DELAY", default_value = "0.7ms")]
     within: Delay,
     /// One-way delay between neighbouring regions
     #[arg(long, value_name = "DELAY", default_value = "3ms")]
@@ -175,7 +170,7 @@ struct TableArgs {
     #[arg(long, value_name = "FILE", conflicts_with = "nodes")]
     members: Option<PathBuf>,
     /// One-way delay between nodes in the same region [default: from the table]
-    #[arg(long = "local-delay", alias = "within", value_name = "DELAY")]
+    #[arg(long = "local-delay", value_name = "DELAY")]
     within: Option<Delay>,
     #[command(flatten)]
     split: SplitRtt,

@@ -7,7 +7,7 @@ use longhaul_matrix::DelayMatrix;
 
 /// Prints the assumptions made while reading a matrix to standard error, and returns `read`.
 /// `matrix` extracts the matrix from `read`.
-pub fn noted<T>(read: T, matrix: impl Fn(&T) -> &DelayMatrix) -> T {
+pub(super) fn noted<T>(read: T, matrix: impl Fn(&T) -> &DelayMatrix) -> T {
     for remark in matrix(&read).remarks() {
         print_note(remark);
     }

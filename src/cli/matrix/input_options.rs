@@ -30,7 +30,7 @@ const EXAMPLE: &str = include_str!("../../../matrices/trade.csv");
 const EXAMPLE_NAME: &str = "example.csv";
 
 /// Returns the built-in matrix that `--example` selects.
-pub fn example_matrix() -> anyhow::Result<DelayMatrix> {
+pub(crate) fn example_matrix() -> anyhow::Result<DelayMatrix> {
     let options = ReadOptions::default();
     Ok(longhaul_formats::parse(
         EXAMPLE_NAME,
@@ -41,7 +41,7 @@ pub fn example_matrix() -> anyhow::Result<DelayMatrix> {
 
 /// A delay matrix on a command line.
 #[derive(Debug, Clone, Args)]
-pub struct MatrixSource {
+pub(crate) struct MatrixSource {
     /// Delay matrix (CSV, Excel, JSON, GML or GraphML), impairment file (.yaml), containerlab or
     /// Kollaps topology, or cloud regions (aws:us-east-1,eu-west-1); - reads standard input
     #[arg(value_name = "MATRIX", required_unless_present = "example")]
@@ -64,14 +64,17 @@ impl MatrixSource {
     }
 
     /// Reads the matrix, or only the delays of an impairment file or a topology.
-    pub fn load(&self) -> anyhow::Result<DelayMatrix> {
+    pub(crate) fn load(&self) -> anyhow::Result<DelayMatrix> {
         Ok(self
             .intended(&ImpairmentTableFiles::default())?
             .into_matrix())
     }
 
     /// Reads a matrix or an impairment file, together with tables of jitter, loss and rate.
-    pub fn intended(&self, table_files: &ImpairmentTableFiles) -> anyhow::Result<IntendedNetwork> {
+    pub(crate) fn intended(
+        &self,
+        table_files: &ImpairmentTableFiles,
+    ) -> anyhow::Result<IntendedNetwork> {
         let intended = IntendedNetwork::load_beside(
             self.file(),
             table_files,
@@ -90,7 +93,7 @@ impl MatrixSource {
     }
 
     /// Like [`Self::intended`], but for a file that gives delays between regions instead of nodes.
-    pub fn between_regions(
+    pub(crate) fn between_regions(
         &self,
         table_files: &ImpairmentTableFiles,
     ) -> anyhow::Result<IntendedNetwork> {
@@ -157,14 +160,14 @@ impl MatrixSource {
     }
 
     /// Returns the path of the input if it is an impairment file.
-    pub fn impairment_file(&self) -> Option<&Path> {
+    pub(crate) fn impairment_file(&self) -> Option<&Path> {
         self.matrix
             .as_deref()
             .filter(|file| is_impairment_file(file))
     }
 
     /// Returns the default name of a lab or run, derived from the file name.
-    pub fn stem(&self) -> String {
+    pub(crate) fn stem(&self) -> String {
         match self.node_list() {
             // Otherwise the text after the last dot would count as an extension.
             Some(list) => stem(Path::new(&format!("{list}.csv")), "lab"),
@@ -173,7 +176,7 @@ impl MatrixSource {
     }
 
     /// Returns the file name of the matrix, for messages and records.
-    pub fn source_name(&self) -> String {
+    pub(crate) fn source_name(&self) -> String {
         self.file().display().to_string()
     }
 }
@@ -181,7 +184,7 @@ impl MatrixSource {
 /// Options for tables that do not say everything themselves.
 #[derive(Debug, Clone, Args)]
 #[allow(clippy::struct_field_names)] // `--split-rtt` is the name of the option
-pub struct SplitRtt {
+pub(crate) struct SplitRtt {
     /// Method for converting a table of round-trip times (`# kind: rtt`) to one-way delays
     #[arg(long, value_name = "METHOD", num_args = 0..=1, default_missing_value = "halves")]
     split_rtt: Option<RttSplitArg>,
@@ -213,7 +216,7 @@ enum RttSplitArg {
 
 impl SplitRtt {
     /// Reads a matrix from a file, or from standard input for `-`.
-    pub fn load(&self, path: &Path) -> anyhow::Result<DelayMatrix> {
+    pub(crate) fn load(&self, path: &Path) -> anyhow::Result<DelayMatrix> {
         let bytes = self.read_file(path)?;
         let network = self
             .parse_network(path, &bytes, self.options())
@@ -305,7 +308,7 @@ impl SplitRtt {
     }
 
     /// Reads a matrix or an impairment file.
-    pub fn intended(&self, path: &Path) -> anyhow::Result<IntendedNetwork> {
+    pub(crate) fn intended(&self, path: &Path) -> anyhow::Result<IntendedNetwork> {
         Ok(noted(
             IntendedNetwork::load(path, self.options(), |file| self.read_file(file))?,
             IntendedNetwork::matrix,
@@ -330,7 +333,7 @@ impl SplitRtt {
 
     /// Reads a matrix or an impairment file that gives delays between regions. The diagonal of a
     /// table may give the delay within each region.
-    pub fn between_regions(
+    pub(crate) fn between_regions(
         &self,
         path: &Path,
         table_files: &ImpairmentTableFiles,
@@ -392,7 +395,7 @@ impl SplitRtt {
 
     /// Returns the error message for using table options with a file that has no tables, or `None`
     /// if no table option is set.
-    pub fn without_tables(&self) -> Option<&'static str> {
+    pub(crate) fn without_tables(&self) -> Option<&'static str> {
         if self.split_rtt.is_some() {
             return Some(
                 "--split-rtt only applies to round-trip times, but these are one-way delays",

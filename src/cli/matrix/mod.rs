@@ -14,9 +14,8 @@ mod show;
 mod stats;
 mod worksheet_option;
 
-pub use input_notes::noted;
 pub(in crate::cli) use input_notes::print_note;
-pub use input_options::{MatrixSource, SplitRtt, example_matrix};
+pub(crate) use input_options::{MatrixSource, SplitRtt, example_matrix};
 pub(crate) use show::terminal_colour;
 
 use std::io::Write;
@@ -34,7 +33,7 @@ Examples:
   longhaul matrix generate random --nodes 9 --seed 7 --output mine.csv
   longhaul matrix convert net.csv --to json | jq .delays_ns
   longhaul matrix diff net.csv heavy.csv --tolerance 1ms")]
-pub struct MatrixArgs {
+pub(crate) struct MatrixArgs {
     #[command(subcommand)]
     command: MatrixCommand,
 }
@@ -52,7 +51,7 @@ enum MatrixCommand {
 
 /// Runs the subcommand and writes its result to `out`. Returns exit code 0 on success and 1 if a
 /// comparison fails; invalid input is an error.
-pub fn run(args: MatrixArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(args: MatrixArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     match args.command {
         MatrixCommand::Check(args) => check::run(&args, &mut EscapingWriter::new(out)),
         MatrixCommand::Stats(args) => stats::run(&args, &mut EscapingWriter::new(out)),

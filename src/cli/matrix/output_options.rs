@@ -20,7 +20,7 @@ const DEFAULT_DEVICE: &str = "eth0";
 #[derive(Debug, Clone, Args)]
 pub(super) struct MatrixOutputArgs {
     /// File to write, or - for standard output
-    #[arg(long, short, alias = "out", value_name = "FILE", default_value = "-")]
+    #[arg(long, short, value_name = "FILE", default_value = "-")]
     pub(super) output: PathBuf,
     /// Output format [default: from the file extension (.json, .gml, .graphml), otherwise csv]
     #[arg(long, value_name = "FORMAT")]

@@ -30,7 +30,7 @@ pub(super) struct PlotArgs {
     #[command(flatten)]
     source: MatrixSource,
     /// File to write; the extension (.svg, .png, .pdf) selects the format
-    #[arg(long, short, alias = "out", value_name = "FILE")]
+    #[arg(long, short, value_name = "FILE")]
     output: PathBuf,
     /// Draw the network's links instead of a heat map, with the number of paths that use each link
     #[arg(long)]

@@ -46,7 +46,7 @@ const CURRENT: &str = include_str!("../../../placements/social-network/current.y
 #[command(group(ArgGroup::new("running").args(["from", "example", "kube", "context", "kubeconfig"]).multiple(true)))]
 #[command(group(
     ArgGroup::new("cluster").args(["kube", "context", "kubeconfig"]).multiple(true).conflicts_with_all([
-        "example", "services", "from", "program", "move_price", "overload_price", "weights", "output",
+        "example", "services", "from", "program", "move_price", "overload_price", "weights", "output", "nodes",
     ])
 ))]
 #[command(group(
@@ -56,6 +56,7 @@ const CURRENT: &str = include_str!("../../../placements/social-network/current.y
         .multiple(true)
         .requires("cluster")
 ))]
+#[command(mut_arg("namespace", |arg| arg.short('n')))]
 #[command(after_help = "\
 Examples:
   longhaul place --example --explain
@@ -84,25 +85,19 @@ pub(super) struct PlaceArgs {
     #[arg(long, short, value_name = "FILE", required_unless_present_any = ["list", "example", "cluster"])]
     traffic: Option<PathBuf>,
     /// Matrix of one-way delays between the nodes, in any supported format
-    #[arg(long = "matrix", alias = "delays", short_alias = 'd', short = 'm', value_name = "MATRIX", required_unless_present_any = ["list", "example", "cluster"])]
+    #[arg(long = "matrix", short = 'm', value_name = "MATRIX", required_unless_present_any = ["list", "example", "cluster"])]
     delays: Option<PathBuf>,
     #[command(flatten)]
     split: SplitRtt,
     /// File that lists the nodes, with their capacities and current usage
-    #[arg(long = "capacities", alias = "nodes", short_alias = 'n', short = 'N', value_name = "FILE", required_unless_present_any = ["list", "example", "cluster"])]
+    #[arg(long = "capacities", short = 'N', value_name = "FILE", required_unless_present_any = ["list", "example", "cluster"])]
     nodes: Option<PathBuf>,
     /// File that lists the services, with their resource requests and allowed nodes; optional
     /// with an application
     #[arg(long, short, value_name = "FILE")]
     services: Option<PathBuf>,
     /// File with the current placement: the node that each service runs on now
-    #[arg(
-        long = "current",
-        alias = "from",
-        short_alias = 'f',
-        short = 'c',
-        value_name = "FILE"
-    )]
+    #[arg(long = "current", short = 'c', value_name = "FILE")]
     from: Option<PathBuf>,
     /// Placement policy; see --list
     #[arg(long, value_name = "NAME", default_value = "search", add = shell_completion::placers())]
@@ -130,7 +125,7 @@ pub(super) struct PlaceArgs {
     weights: String,
     /// Stop searching after this time, and use the best placement found [default: the policy
     /// decides when to stop]
-    #[arg(long = "time-limit", alias = "within", value_name = "DURATION", value_parser = time(Span::ZERO, YEAR))]
+    #[arg(long = "time-limit", value_name = "DURATION", value_parser = time(Span::ZERO, YEAR))]
     within: Option<Span>,
     /// Random seed; the same seed gives the same placement
     #[arg(long, default_value_t = 1)]
@@ -139,7 +134,7 @@ pub(super) struct PlaceArgs {
     #[arg(long)]
     explain: bool,
     /// Write the placement to this file, in the format of --current
-    #[arg(long, short, alias = "out", value_name = "FILE")]
+    #[arg(long, short, value_name = "FILE")]
     output: Option<PathBuf>,
     /// Draw the placement; the extension (.svg, .png, .pdf) selects the format
     #[arg(long, value_name = "FILE")]
@@ -192,11 +187,7 @@ pub(super) fn run(args: &PlaceArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
             plot: args.plot.as_deref(),
             json: &args.json,
         };
-        let namespace = args
-            .namespace
-            .clone()
-            .with_short_namespace(args.nodes.as_deref())?;
-        return run_place(&namespace, options, &outputs, out);
+        return run_place(&args.namespace, options, &outputs, out);
     }
     let problem = problem(args)?;
     let report = PlacementReport {

@@ -24,13 +24,7 @@ pub(super) struct MeasureArgs {
     pub(super) tolerance: ToleranceArg,
     /// Output directory for the samples, plots and results of --measure [default:
     /// runs/NAME-TIME]
-    #[arg(
-        long = "output",
-        short,
-        alias = "out",
-        value_name = "DIR",
-        requires = "measure"
-    )]
+    #[arg(long = "output", short, value_name = "DIR", requires = "measure")]
     pub(super) out: Option<PathBuf>,
     /// Probe over IPv6 instead of IPv4
     #[arg(long, requires = "measure")]

@@ -404,13 +404,10 @@ impl ReplaySession<'_> {
     ) -> anyhow::Result<(String, Option<BackgroundMeasurement>, ReplayStart)> {
         let source_name = self.args.timeline.source_name();
         let scope = testbed.scope();
-        let replayed = testbed.testbed().order_replay_under(
-            rules,
-            &scope,
-            &source_name,
-            self.timeline,
-            choices,
-        )?;
+        let replayed =
+            testbed
+                .testbed()
+                .order_replay(rules, &scope, &source_name, self.timeline, choices)?;
         let backends = backends(replayed.iter().map(|node| node.backend));
         if !self.args.measure.measure {
             return Ok((backends, None, testbed.testbed().begin_replay()?));

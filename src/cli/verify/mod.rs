@@ -84,7 +84,7 @@ pub(super) struct VerifyArgs {
     #[arg(long, hide = true)]
     running_lab: bool,
     /// Output directory for the matrices, samples, plots and run.json [default: runs/NAME-TIME]
-    #[arg(long = "output", short, alias = "out", value_name = "DIR")]
+    #[arg(long = "output", short, value_name = "DIR")]
     pub(super) out: Option<PathBuf>,
     #[command(flatten)]
     json: JsonReportArgs,

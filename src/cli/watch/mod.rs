@@ -47,7 +47,7 @@ pub(super) struct WatchArgs {
     #[command(flatten)]
     target: ObservedTestbedArgs,
     /// Interval between measurement rounds
-    #[arg(long = "every", alias = "interval", value_name = "DURATION", default_value = "5s", value_parser = time(Span::from_millis(100), Span::from_secs(86_400)))]
+    #[arg(long = "every", value_name = "DURATION", default_value = "5s", value_parser = time(Span::from_millis(100), Span::from_secs(86_400)))]
     interval: Span,
     /// Number of probes per path in each measurement round
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=1_000))]

@@ -82,20 +82,6 @@ impl TrafficSourceArgs {
         self.kube || self.context.is_some() || self.kubeconfig.is_some()
     }
 
-    /// Takes the value of `-n` as the namespace, for a command in which it is otherwise
-    /// `--capacities`.
-    pub(super) fn with_short_namespace(mut self, value: Option<&Path>) -> anyhow::Result<Self> {
-        if let Some(value) = value {
-            let name = value
-                .to_str()
-                .filter(|name| !name.contains('.') && self.namespace.is_none());
-            self.namespace = Some(name.and_then(|name| parse_name(name).ok()).context(
-                "--capacities cannot be used with --kube, where -n names the namespace",
-            )?);
-        }
-        Ok(self)
-    }
-
     fn kubectl(&self) -> anyhow::Result<Kubectl> {
         Ok(Kubectl::from_environment(
             self.context.as_deref(),

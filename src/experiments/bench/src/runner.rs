@@ -17,7 +17,7 @@ use longhaul_core::host_info::{self, NoiseMeter};
 pub(super) struct BenchOptions {
     /// Number of runs per measurement [default: 3; 5 for sim; 7 for place and proxy; 1 for files
     /// or with --quick]
-    #[arg(long = "repetitions", alias = "repeat", value_name = "N")]
+    #[arg(long = "repetitions", value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000))]
     repeat: Option<u32>,
     /// Run shorter measurements, once each

@@ -60,8 +60,8 @@ mod tests {
             }
             let within_turn = trace
                 .slots()
-                .windows(2)
-                .filter(|pair| turn_index(&pair[0]) == turn_index(&pair[1]))
+                .array_windows()
+                .filter(|[first, second]| turn_index(first) == turn_index(second))
                 .count();
             assert!(
                 within_turn > 1_900,

@@ -57,7 +57,7 @@ pub(super) struct ProxyBenchArgs {
     #[arg(long, value_name = "S", value_parser = clap::value_parser!(u32).range(1..=3_600))]
     seconds: Option<u32>,
     /// Folder for a CSV file and plots of CPU and memory use over time
-    #[arg(long = "output", short, alias = "out", value_name = "DIR")]
+    #[arg(long = "output", short, value_name = "DIR")]
     out: Option<PathBuf>,
 }
 

@@ -284,7 +284,7 @@ pub fn load_args_to(target: &str, number: usize, timeout: Span, within: Span) ->
     let trace = trace_file(number);
     let records = records_file(number);
     let files = ["--trace", &trace, "--csv", &records];
-    let times = ["--timeout", &limit, "--within", &within];
+    let times = ["--timeout", &limit, "--slo", &within];
     let limits = ["--in-flight", &unlimited, "--connections", "60000"];
     ["load", target, "--start-on-input"]
         .into_iter()

@@ -242,7 +242,7 @@ fn generated_configs_apply_time_scale() {
         )
     );
     let args = load_args(0, Span::from_secs(4), Span::from_millis(320)).join(" ");
-    let expected = "--trace trace-1.csv --csv records-1.csv --timeout 9s --within 320ms";
+    let expected = "--trace trace-1.csv --csv records-1.csv --timeout 9s --slo 320ms";
     assert!(args.contains(expected), "{args}");
     let configs: Vec<Value> = (0..4)
         .map(|node| proxy(balancing, &trial, scale, node, Path::new("/")).expect("within bounds"))

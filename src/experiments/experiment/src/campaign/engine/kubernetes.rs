@@ -37,7 +37,7 @@ impl JobEngine for KubernetesEngine {
         if request.is_real_time {
             return Err(EngineError::Unsupported(
                 "the pods of a Kubernetes job cannot run real-time trials; use simulation or `testbed: virtual`, or set `testbed: \
-                 kubernetes` and omit --on",
+                 kubernetes` and omit --engine",
             ));
         }
         PodOptions::parse(&request.engine_options)?;

@@ -297,5 +297,5 @@ fn run(
         let message = String::from_utf8_lossy(&output.stderr).trim().to_owned();
         return Err(EngineError::Refused { program, message });
     }
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    Ok(String::from_utf8_lossy_owned(output.stdout))
 }
