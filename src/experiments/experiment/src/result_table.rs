@@ -83,7 +83,7 @@ impl ResultTable {
         }
         writer
             .into_inner()
-            .map_or_default(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+            .map_or_default(String::from_utf8_lossy_owned)
     }
 }
 

@@ -109,7 +109,7 @@ impl serde::Serialize for Message {
     }
 }
 
-/// Gives `role` to lines that already have their label, such as those of a released protocol.
+/// Gives `role` to lines that already have their label.
 pub fn with_role(
     role: Role,
     lines: impl IntoIterator<Item = String>,

@@ -152,13 +152,6 @@ impl Row {
         }
     }
 
-    /// Returns `true` if the row uses queues or access links, which older agents do not support.
-    pub fn has_queues(&self) -> bool {
-        [self, self.as_applied()].iter().any(|row| {
-            row.downlink.is_some() || row.paths.iter().any(|path| path.impairment.is_per_packet())
-        })
-    }
-
     /// Returns `true` if any path [splits the segments that are hit](Impairment::splits_on_hit).
     pub fn splits_on_hit(&self) -> bool {
         self.paths

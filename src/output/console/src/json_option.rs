@@ -277,7 +277,6 @@ mod tests {
     #[test]
     fn json_file_is_optional() {
         for (line, matrix, json) in [
-            // Forms that earlier releases accept.
             ("verify net.csv --json out.json", "net.csv", "out.json"),
             ("verify --json out.json net.csv", "net.csv", "out.json"),
             ("verify net.csv --json -", "net.csv", "-"),

@@ -17,11 +17,12 @@ impl Application {
             memory: service.memory,
             pinned: self.pinned.contains(&index),
         });
-        yaml::to_string(&Document {
+        let text = yaml::to_string(&Document {
             api_version: "longhaul/v1",
             services: services.map(FlowMap).collect(),
             requests: Requests(self),
-        })
+        });
+        text.replacen("\nservices:\n", "\nservices:  # millicores, MiB\n", 1)
     }
 }
 

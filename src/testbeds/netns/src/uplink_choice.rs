@@ -74,7 +74,7 @@ fn listing(program: &str, arguments: &[&str]) -> String {
     let mut command = Command::new(program);
     bounded_command::output(command.args(arguments), StdinSource::Null, LISTING_TIMEOUT)
         .or_log("cannot list the firewall's rules")
-        .map_or_default(|output| String::from_utf8_lossy(&output.stdout).into_owned())
+        .map_or_default(|output| String::from_utf8_lossy_owned(output.stdout))
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -51,24 +51,8 @@ impl dyn Testbed + '_ {
     /// discard it.
     ///
     /// The timeline's nodes must be those of the testbed, in the same order. `name` is shown to
-    /// users.
+    /// users, and `rules` apply on top of every step.
     pub fn order_replay(
-        &mut self,
-        name: &str,
-        timeline: &Timeline,
-        backends: &[BackendChoice],
-    ) -> Result<Vec<ReplayAcceptance>, OperationError> {
-        self.order_replay_under(
-            &Rules::default(),
-            &NameScope::default(),
-            name,
-            timeline,
-            backends,
-        )
-    }
-
-    /// Like [`order_replay`](Self::order_replay), with `rules` on top of every step.
-    pub fn order_replay_under(
         &mut self,
         rules: &Rules,
         scope: &NameScope,

@@ -110,7 +110,7 @@ impl Kernel {
                     return Ok(Self { path, release });
                 }
                 let printed = if release.is_empty() {
-                    String::from_utf8_lossy(&output.stderr).into_owned()
+                    String::from_utf8_lossy_owned(output.stderr)
                 } else {
                     release
                 };

@@ -77,7 +77,9 @@ impl InstancePlacement {
                 format!("{count}, placed by greedy k-center starting from {first}")
             }
             Self::On(placed) => {
-                let is_even = placed.windows(2).all(|pair| pair[0].1 == pair[1].1);
+                let is_even = placed
+                    .array_windows()
+                    .all(|[first, second]| first.1 == second.1);
                 let placed: Vec<String> = placed
                     .iter()
                     .map(|(name, cores)| match cores {

@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::node_command::ReadyCondition;
 use super::plan_schema::LabProgramsDocument;
@@ -20,14 +20,11 @@ use longhaul_experiment::lab::on_running_lab;
 use longhaul_experiment::plan::{PlanError, Topology, parse_all};
 use longhaul_experiment::run::{DirectoryError, InputDigests};
 use longhaul_matrix::DelayMatrix;
+use longhaul_netns::Lab;
 use longhaul_netns::program_control::ControlSocket;
-use longhaul_netns::{Lab, program_control};
 use longhaul_network::intended::Regions;
 use longhaul_testbed::network_namespace::NodeNamespaces;
 use longhaul_testbed::user_account::UserAccount;
-
-/// Name of the program list in a lab's folder.
-pub const LIST: &str = program_control::LIST;
 
 /// Working folder of the programs, inside the log folder.
 const WORK: &str = "work";
@@ -44,18 +41,6 @@ pub struct LabPrograms {
 #[derive(Deserialize)]
 struct LabFile {
     programs: Option<Located<LabProgramsDocument>>,
-}
-
-/// A program on a node of a lab.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LabProgram {
-    pub program: String,
-    pub node: String,
-    /// Path of the program's log file.
-    pub log: PathBuf,
-    /// The exit code, once the program has exited.
-    #[serde(rename = "exitCode")]
-    pub exit_code: Option<i32>,
 }
 
 impl LabPrograms {

@@ -23,7 +23,7 @@ mod scenario_description;
 
 pub(crate) use experiment_kind::KIND;
 pub use fault::MAX_FAULTS;
-pub use lab_file::{LIST, LabProgram, LabPrograms};
+pub use lab_file::LabPrograms;
 
 use std::path::PathBuf;
 

@@ -169,8 +169,8 @@ fn results(
     let is_named = point.shown_topologies().len() > 1;
     let is_one_size = point
         .topologies
-        .windows(2)
-        .all(|pair| pair[0].nodes == pair[1].nodes);
+        .array_windows()
+        .all(|[first, second]| first.nodes == second.nodes);
     let is_separate = is_named || !is_one_size;
     let mut blocks = Vec::new();
     let mut folded = Vec::new();

@@ -127,7 +127,11 @@ impl CombinedPingResults {
 
     /// Returns `true` if the round trips differ, or are hidden in an average.
     pub(super) fn may_vary(&self) -> bool {
-        !self.averages.is_empty() || self.replies.windows(2).any(|pair| pair[0] != pair[1])
+        !self.averages.is_empty()
+            || self
+                .replies
+                .array_windows()
+                .any(|[first, second]| first != second)
     }
 
     pub(super) fn lost(&self) -> u64 {

@@ -99,8 +99,8 @@ pub(super) fn has_negative_time(line: &str) -> bool {
 /// another language.
 fn field_before_ttl<'f, 'a>(fields: &'f [ReplyField<'a>]) -> Option<&'f ReplyField<'a>> {
     fields
-        .windows(2)
-        .take_while(|pair| !pair[0].in_ms && !pair[1].in_ms)
+        .array_windows()
+        .take_while(|[first, second]| !first.in_ms && !second.in_ms)
         .find(|pair| pair[1].is_ttl())
         .map(|pair| &pair[0])
 }

@@ -257,7 +257,7 @@ impl NetworkChanges {
         self.compare("corruption", Owner::Path, all.map(|path| path.corrupt));
         self.compare("reordering", Owner::Path, all.map(|path| path.reorder));
         self.compare("keepOrder", Owner::Path, all.map(|path| path.keep_order));
-        // A queue implies `perPacket`, and earlier agents store only the queue.
+        // A queue implies `perPacket`.
         let is_implied = all.iter().all(|path| path.queue.is_some());
         let splitting = all.map(|path| (path.per_packet && !is_implied, path.whole_segments));
         self.compare("perPacket", Owner::Path, splitting);

@@ -61,7 +61,7 @@ impl SystemSettings {
         let program = env::current_exe().unwrap_or_default();
         let in_pod = env::var_os("KUBERNETES_SERVICE_HOST").is_some();
         Self::parse(program, in_pod, &|path| match fs::read(path) {
-            Ok(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
+            Ok(bytes) => Some(String::from_utf8_lossy_owned(bytes)),
             Err(_) => fs::symlink_metadata(path).ok().map(|_| String::new()),
         })
     }

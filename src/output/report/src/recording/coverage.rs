@@ -19,7 +19,10 @@ pub(super) fn sample_ends(samples: &[Sample], outside: &[u64]) -> (Vec<u64>, boo
     times.extend(outside);
     times.sort_unstable();
     times.dedup();
-    let intervals: Vec<u64> = times.windows(2).map(|pair| pair[1] - pair[0]).collect();
+    let intervals: Vec<u64> = times
+        .array_windows()
+        .map(|[first, second]| second - first)
+        .collect();
 
     let first = times.partition_point(|&time| time < samples[0].at);
     let mut ends = Vec::with_capacity(samples.len());

@@ -69,7 +69,11 @@ impl<'a> Series<'a> {
 
         let changes = smoothed.windows(WINDOW + 1);
         let wander = median(changes.map(|window| (window[WINDOW] - window[0]).abs()));
-        let interval = median(times.windows(2).map(|pair| (pair[1] - pair[0]) as f64));
+        let interval = median(
+            times
+                .array_windows()
+                .map(|[first, second]| (second - first) as f64),
+        );
         // In a very short series, most windows include the only change.
         let wander = if delays.len() < 6 * WINDOW {
             percentile(residuals.iter().copied(), 75)
@@ -124,8 +128,8 @@ impl<'a> Series<'a> {
     /// Merges the segments between `bounds`, weakest change first, until all are significant.
     fn without_weak_changes(&self, bounds: &[usize]) -> Vec<usize> {
         let mut segments: BTreeMap<usize, Segment> = bounds
-            .windows(2)
-            .map(|pair| (pair[0], self.segment(pair[0]..pair[1])))
+            .array_windows()
+            .map(|[first, second]| (*first, self.segment(*first..*second)))
             .collect();
         // The bits of positive floats have the same order as the floats.
         let entry = |segments: &BTreeMap<usize, Segment>, point: usize| {

@@ -125,7 +125,7 @@ impl ImportedTraces {
     pub fn to_yaml(&self) -> String {
         format!(
             "# Derived from traces. Times include the network on which they were recorded.\n\
-             # Traces have no resource requests or sizes, so `cpu` (millicores) and `memory` (MiB) are assumed.\n{}",
+             # Traces have no resource requests or sizes, so `cpu` and `memory` are assumed.\n{}",
             self.application.to_yaml()
         )
     }

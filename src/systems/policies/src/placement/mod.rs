@@ -77,7 +77,7 @@ pub use keep_current::start;
 pub use kubernetes_scorer::Kubernetes;
 pub use node_loads::Loads;
 pub use policy_registry::{
-    FALLBACK_NOTE, IGNORE_PROGRESS, NO_DEADLINE, NO_HURRY, OnProgress, POLICIES, Placed, Placer,
-    Policy, Setting, TimeUp, add, build, find, policies,
+    FALLBACK_NOTE, IGNORE_PROGRESS, NO_DEADLINE, OnProgress, POLICIES, Placed, Placer, Policy,
+    Setting, TimeUp, add, build, find, policies,
 };
 pub use problem::Problem;

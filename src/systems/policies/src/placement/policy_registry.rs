@@ -38,9 +38,6 @@ pub type TimeUp<'a> = &'a (dyn Fn() -> bool + Sync);
 /// A deadline that never passes. The policy stops as its parameters dictate.
 pub const NO_DEADLINE: TimeUp<'static> = &|| false;
 
-/// Alias of [`NO_DEADLINE`], kept for compatibility.
-pub const NO_HURRY: TimeUp<'static> = NO_DEADLINE;
-
 /// A progress callback. It receives the rank of each improved result and of other candidates, so
 /// the listener must keep the best. It may be called from several threads.
 pub type OnProgress<'a> = &'a (dyn Fn(Rank) + Sync);

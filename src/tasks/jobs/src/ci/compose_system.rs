@@ -238,9 +238,6 @@ impl SystemUnderTest for ComposeUnderTest {
         if !self.options.keep {
             self.restore(frontend).map_err(CiError::Down)?;
         }
-        released?
-            .is_success
-            .then_some(())
-            .ok_or(CiError::NotCleared)
+        released?.is_success.ok_or(CiError::NotCleared)
     }
 }

@@ -442,8 +442,7 @@ fn require_lookups(protocol: TransportProtocol) -> io::Result<()> {
             (is_found(socket.local_addr()?), "tcp_diag")
         }
     };
-    (works?.then_some(()))
-        .ok_or_else(|| io::Error::other(format!("the kernel lacks the module {module}")))
+    works?.ok_or_else(|| io::Error::other(format!("the kernel lacks the module {module}")))
 }
 
 #[cfg(test)]

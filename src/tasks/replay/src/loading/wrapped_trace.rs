@@ -122,7 +122,7 @@ pub fn start(
         rules.rows(scope, &vec![Row::default(); backends.len()]),
         backends,
     )?;
-    testbed.order_replay_under(rules, scope, "--trace", timeline, backends)?;
+    testbed.order_replay(rules, scope, "--trace", timeline, backends)?;
     let start = testbed.begin_replay()?;
     let starts_at_once = timeline
         .steps()

@@ -169,8 +169,8 @@ fn run(engine: Engine, arguments: &[&str]) -> Result<EngineOutput, EngineError> 
         })?;
     Ok(EngineOutput {
         code: output.status.code(),
-        stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
-        stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
+        stdout: String::from_utf8_lossy_owned(output.stdout),
+        stderr: String::from_utf8_lossy_owned(output.stderr),
     })
 }
 

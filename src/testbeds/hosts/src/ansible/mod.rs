@@ -130,9 +130,7 @@ fn run(program: &'static str, arguments: &[&str]) -> Result<String, AnsibleError
         ("LC_ALL", "C.UTF-8"),
     ]);
     match bounded_command::output(&mut command, StdinSource::Null, TIMEOUT) {
-        Ok(output) if output.status.success() => {
-            Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-        }
+        Ok(output) if output.status.success() => Ok(String::from_utf8_lossy_owned(output.stdout)),
         Ok(_) => Err(AnsibleError::Failed(format!(
             "{program} {}",
             arguments.join(" ")

@@ -236,7 +236,7 @@ mod tests {
 
         fn check_writable(&self, path: &Path) -> Result<(), Errno> {
             let is_writable = path.starts_with(self.writable?);
-            is_writable.then_some(()).ok_or(Errno::EACCES)
+            is_writable.ok_or(Errno::EACCES)
         }
     }
 

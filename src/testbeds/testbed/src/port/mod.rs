@@ -50,7 +50,7 @@ pub use self::node_matching::{
     fit_members, in_order, is_positional, mismatch, refuse_node_settings, regions_of,
 };
 pub use self::program_launcher::{LaunchCommand, ProgramLauncher, TrialNodes};
-pub use self::proof::{CutState, PartitionCheck, PathCutCheck, prove_cut};
+pub use self::proof::{CutState, PartitionCheck, PathCutCheck};
 pub use self::rejection::RejectOutcome;
 pub use self::replay_store::{ReplayStorage, ReplayStore};
 pub use self::selection::{ClusterSelection, DelayDeclaration, TestbedSelection};

@@ -70,7 +70,7 @@ fn prove(
             _ => pending.push(ends.map(Clone::clone)),
         }
     }
-    let mut check = super::proof::prove_cut_until(testbed, &paths, outcome.end)?;
+    let mut check = super::proof::prove_cut(testbed, &paths, outcome.end)?;
     check.leaks.clone_from(&outcome.leaks);
     check
         .notes

@@ -345,7 +345,7 @@ impl TrialEnvironment {
                 continue;
             }
             match fs::read(folder.join(file)) {
-                Ok(bytes) => texts.push(String::from_utf8_lossy(&bytes).into_owned()),
+                Ok(bytes) => texts.push(String::from_utf8_lossy_owned(bytes)),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(error),
             }

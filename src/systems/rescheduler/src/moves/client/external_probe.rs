@@ -111,7 +111,7 @@ fn decoded_path(path: &str) -> String {
         bytes.push(byte.unwrap_or(b'%'));
         bytes.extend(part.bytes().skip(if byte.is_some() { 2 } else { 0 }));
     }
-    String::from_utf8_lossy(&bytes).into_owned()
+    String::from_utf8_lossy_owned(bytes)
 }
 
 /// The settings that the probes of one command share.

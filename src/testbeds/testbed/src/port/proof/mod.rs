@@ -82,16 +82,8 @@ impl PartitionCheck {
 }
 
 /// Probes `paths`, which have just been cut, and waits until their earlier packets have arrived.
-/// Fails if running nodes could not send or listen.
-pub fn prove_cut(
-    testbed: &mut dyn Testbed,
-    paths: &[PathOverride],
-) -> Result<PartitionCheck, TestbedError> {
-    prove_cut_until(testbed, paths, None)
-}
-
-/// Like [`prove_cut`], for a cut that has an `end`.
-pub(super) fn prove_cut_until(
+/// The cut may have an `end`. Fails if running nodes could not send or listen.
+pub(super) fn prove_cut(
     testbed: &mut dyn Testbed,
     paths: &[PathOverride],
     end: Option<SystemTime>,
