@@ -249,3 +249,20 @@ fn released_lab_is_listed_and_stopped() {
         assert_eq!(down, (0, "lab `left` is down\n".to_owned()));
     }
 }
+
+/// It would run the missing trials by the rules of 0.5.0.
+#[test]
+fn released_program_cannot_resume_a_current_run() {
+    let folder = tempfile::tempdir().unwrap();
+    let plan = longhaul_harness::fixtures::folder("0.8.0").join("files/plan.yaml");
+    let run = |program: &Path, option: &str| {
+        let mut command = Command::new(program);
+        command.arg("run").arg(&plan).args(["--output=run", option]);
+        command.current_dir(&folder).output().unwrap().status.code()
+    };
+
+    assert_eq!(run(Path::new(CURRENT), "--trial=p0-t0-r0-s0"), Some(0));
+    assert_eq!(run(&released(), "--resume"), Some(2));
+    let trials = fs::read_dir(folder.path().join("run/trials")).unwrap();
+    assert_eq!(trials.count(), 1);
+}

@@ -20,6 +20,8 @@ pub enum NodeDraw {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeDraws {
+    // 0.8.0 ignores the format number. Without its key `drawn`, it cannot resume a run wrongly.
+    #[serde(rename = "subjects")]
     pub(crate) drawn: BTreeSet<NodeDraw>,
     /// True if each repetition has its own draws.
     pub(crate) redraw: bool,
