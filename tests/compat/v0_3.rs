@@ -80,6 +80,18 @@ fn interrupted_extension_is_reported_and_finished() {
 }
 
 #[test]
+fn interrupted_extension_resumes_with_its_own_plan() {
+    let folder = Folder::with(RELEASE, &["extending"]);
+    let printed = folder.run(0, "report extending --output paper");
+    assert!(printed.contains("not finished: 12 of 16"), "{printed}");
+
+    let printed = folder.resume(2, "extending", "");
+    assert!(printed.contains("resume it with that plan"), "{printed}");
+    let printed = folder.resume(0, "extending", "");
+    assert!(printed.contains("\n4 trials run"), "{printed}");
+}
+
+#[test]
 fn decided_run_stays_decided() {
     let folder = Folder::with(RELEASE, &["decided"]);
     let printed = folder.resume(0, "decided", "--until-decided 8");

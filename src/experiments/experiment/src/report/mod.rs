@@ -129,7 +129,16 @@ pub fn judged(
 /// Reads `run.json`, if it exists.
 fn conditions(directory: &RunDirectory) -> Result<Option<serde_json::Value>, DirectoryError> {
     let record = optional(directory, "run.json")?;
-    Ok(record.and_then(|text| longhaul_core::json::from_str(&text).ok()))
+    let mut record: Option<serde_json::Value> =
+        record.and_then(|text| longhaul_core::json::from_str(&text).ok());
+
+    // The record has counted the missing trials before the plan grew.
+    if directory.is_being_extended()
+        && let Some(serde_json::Value::Object(fields)) = &mut record
+    {
+        fields.remove("left");
+    }
+    Ok(record)
 }
 
 fn results<'a>(

@@ -65,6 +65,10 @@ pub enum UnusableFolderReason {
     Locked,
     #[error("the run was interrupted while being extended; finish it with `longhaul run --resume`")]
     Interrupted,
+    #[error(
+        "its interrupted extension is now complete, so its plan.yaml has grown; resume it with that plan"
+    )]
+    PlanReplaced,
     #[error("this trial ran with a different plan, seed, --set value or input file; remove it")]
     OtherInputs,
     #[error("this trial ran with a different version of its strategy's program; remove it")]

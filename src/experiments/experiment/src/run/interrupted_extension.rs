@@ -30,6 +30,10 @@ impl RunDirectory {
         directory.view = Some(Arc::new(view));
         Ok((directory, description))
     }
+
+    pub(crate) fn is_being_extended(&self) -> bool {
+        self.view.is_some()
+    }
 }
 
 /// Copies the files that an extension may rewrite, and links everything else.

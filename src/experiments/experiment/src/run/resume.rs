@@ -30,9 +30,14 @@ impl RunDirectory {
         platform: &ExecutionPlatform,
     ) -> Result<(), DirectoryError> {
         self.check_rules()?;
+        let had_same_text = self.plan_text().unwrap_or_default() == plan.text;
         self.finish_extension()?;
-        let kept = migrate::comparable(self.description()?, plan);
         let same_text = self.plan_text().unwrap_or_default() == plan.text;
+        if had_same_text && !same_text {
+            return Err(UnusableFolderReason::PlanReplaced.at(self.path()));
+        }
+
+        let kept = migrate::comparable(self.description()?, plan);
         let scripts = InputDigests::read(self)?.unwrap_or_default().files;
         let mut metadata = CampaignMetadata::new(plan, &scripts);
         let stored_outline = migrate::resumed_outline(self, plan, &kept, &scripts);
