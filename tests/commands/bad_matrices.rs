@@ -235,7 +235,7 @@ fn rejects_bad_encodings() {
     let check = |matrix: &[u8]| longhaul("matrix check net.csv", &[("net.csv", matrix)]);
     let western = [
         "net.csv: line 1 is not UTF-8 (in `S\u{fffd}o`); save the file as UTF-8 (\"CSV UTF-8\" in \
-         spreadsheets), or convert it from its encoding, as in `iconv -f WINDOWS-1252 -t UTF-8 FILE`",
+         spreadsheets), or convert it from its encoding, as in `iconv -f WINDOWS-1252 -t UTF-8 OLD > NEW`",
     ];
     assert_errors(&check(b"S\xe3o Paulo,Paris\n0,3\n3,0\n"), &western);
     let utf_16 = ["net.csv: line 2 is not valid UTF-16, so the file is cut off"];

@@ -139,7 +139,7 @@ fn other_encodings_get_the_place_and_the_iconv_command() {
     for &input @ (name, command, content) in INPUTS {
         let assert_refused = |bytes: &[u8], cause: &str, encoding: &str| {
             let (code, message) = run(input, bytes);
-            let remedy = format!("`iconv -f {encoding} -t UTF-8 FILE`");
+            let remedy = format!("`iconv -f {encoding} -t UTF-8 OLD > NEW`");
             let is_explained = [name, cause, &remedy]
                 .iter()
                 .all(|part| message.contains(part));

@@ -28,17 +28,17 @@ pub enum TextDecodeError {
     Archive,
     #[error(
         "line {line} has a NUL byte, so the file is binary, or UTF-16 without a byte-order mark; \
-         pass a text file, or convert it with `iconv -f UTF-16LE -t UTF-8 FILE`"
+         pass a text file, or convert it with `iconv -f UTF-16LE -t UTF-8 OLD > NEW`"
     )]
     Binary { line: u64 },
     #[error(
         "line {line} is not valid UTF-16, so the file is cut off or damaged; save it again, or \
-         keep its valid part with `iconv -c -f UTF-16 -t UTF-8 FILE`"
+         keep its valid part with `iconv -c -f UTF-16 -t UTF-8 OLD > NEW`"
     )]
     Utf16 { line: u64 },
     #[error(
         "line {line} is not UTF-8 (in `{word}`); save the file as UTF-8 (\"CSV UTF-8\" in \
-         spreadsheets), or convert it from its encoding, as in `iconv -f WINDOWS-1252 -t UTF-8 FILE`"
+         spreadsheets), or convert it from its encoding, as in `iconv -f WINDOWS-1252 -t UTF-8 OLD > NEW`"
     )]
     NotUtf8 { line: u64, word: String },
 }
@@ -247,7 +247,7 @@ mod tests {
         ] {
             let message = read(bytes).unwrap_err();
             assert!(message.starts_with(start), "{message}");
-            let remedy = format!("`iconv {command} -t UTF-8 FILE`");
+            let remedy = format!("`iconv {command} -t UTF-8 OLD > NEW`");
             assert!(message.ends_with(&remedy), "{message}");
         }
         assert_matches!(decode(b"PK\x03\x04\0"), Err(TextDecodeError::Archive));
