@@ -406,40 +406,6 @@ fn every_command_has_man_page() {
 }
 
 #[test]
-fn old_spellings_are_hidden_aliases() {
-    let commands = commands();
-    for (path, new, old) in [
-        ("verify", "output", "out"),
-        ("apply", "local-delay", "within"),
-        ("matrix generate regions", "local-delay", "within"),
-        ("place", "time-limit", "within"),
-        ("load", "slo", "within"),
-        ("place", "matrix", "delays"),
-        ("place", "current", "from"),
-        ("place", "capacities", "nodes"),
-        ("load", "request-rate", "rate"),
-        ("watch", "every", "interval"),
-        ("manifests measure", "every", "interval"),
-        ("lab forward", "client", "from"),
-        ("traffic", "metrics", "source"),
-        ("set", "region-file", "regions"),
-        ("run", "engine", "on"),
-        ("bench lab", "repetitions", "repeat"),
-        ("manifests scheduler", "timeout", "patience"),
-    ] {
-        let (_, command) = commands
-            .iter()
-            .find(|(args, _)| args.join(" ") == path)
-            .unwrap();
-        let mut options = command.get_arguments();
-        let option = options
-            .find(|option| option.get_long() == Some(new))
-            .unwrap();
-        assert_eq!(option.get_aliases(), Some(vec![old]), "{path}");
-    }
-}
-
-#[test]
 fn output_options_are_consistent() {
     for (args, command) in commands() {
         for option in command.get_arguments() {
@@ -448,7 +414,7 @@ fn output_options_are_consistent() {
                 .chain(option.get_all_aliases().into_iter().flatten())
                 .collect();
             if names.contains(&"out") || names.contains(&"output") {
-                assert!(names == ["output", "out"], "{args:?}: {names:?}");
+                assert!(names == ["output"], "{args:?}: {names:?}");
             }
             if names.contains(&"json") {
                 let values = option.get_num_args().unwrap();

@@ -22,7 +22,7 @@ hosts:
         .env("RUST_LOG", "trace");
     let output = longhaul.output().unwrap();
     let stderr = String::from_utf8(output.stderr).unwrap();
-    for part in ["paris", "tokyo", "handshake"] {
+    for part in ["paris", "tokyo", "hello"] {
         assert!(stderr.contains(part), "{part} in {stderr}");
     }
 }

@@ -32,7 +32,7 @@ fn example_adds_three_policies() {
     }
     let files = [
         "traffic edges.csv",
-        "nodes nodes.yaml",
+        "capacities nodes.yaml",
         "services services.yaml",
     ];
     let files = files.map(|file| {

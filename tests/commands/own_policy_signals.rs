@@ -17,7 +17,7 @@ fn signal_stops_descendants_of_policy_program() {
         "place",
         "--matrix=matrices/trade.csv",
         "--traffic=placements/social-network/edges.csv",
-        "--nodes=placements/social-network/nodes.yaml",
+        "--capacities=placements/social-network/nodes.yaml",
         "--services=placements/social-network/services.yaml",
         "--program",
     ];

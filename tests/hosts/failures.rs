@@ -3,6 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
+use longhaul_agent::peer_version::PROTOCOL;
 use longhaul_harness::executable;
 use nix::sys::signal::{Signal, kill};
 
@@ -61,13 +62,23 @@ fn ssh_errors_leave_hosts_unchanged() {
             "{error}"
         );
 
-        executable::write(
-            &agent,
-            "#!/bin/sh\nread hello\necho 'welcome'\necho '{\"id\":1,\"response\":{\"hello\":{\"version\":\"0.0.1\"}}}'\necho '{\"id\":2,\"response\":{\"hello\":{\"version\":\"0.0.1\"}}}'\ncat > /dev/null\n",
-        );
-        let (_, error) = fixture.run_expecting(&apply, 2);
-        let unread = "node `n2`: cannot parse the handshake of the agent (longhaul 0.0.1): missing field `boot`; update";
-        assert!(error.contains(unread), "{error}");
+        for (protocol, expected) in [
+            (PROTOCOL + 1, "speaks another protocol"),
+            (
+                PROTOCOL,
+                "cannot parse the handshake of the agent: missing field",
+            ),
+        ] {
+            let hello = format!(r#"{{"id":1,"response":{{"hello":{{"protocol":{protocol}}}}}}}"#);
+            let script =
+                format!("#!/bin/sh\nread hello\necho welcome\necho '{hello}'\ncat > /dev/null\n");
+            executable::write(&agent, &script);
+            let (_, error) = fixture.run_expecting(&[&apply[..], &["--push=no"]].concat(), 2);
+            assert!(
+                error.contains("node `n2`: ") && error.contains(expected),
+                "{error}"
+            );
+        }
 
         fixture.end_server(2);
         let (table, _) = fixture.run_expecting(&["status", "--hosts", "edge.yaml"], 1);

@@ -124,8 +124,9 @@ fn option_usage(command: &Command, id: &str) -> Option<String> {
         .get_arguments()
         .find(|arg| arg.get_id() == id && !arg.is_hide_set())?;
     let long = arg.get_long()?;
+    let needs_value = arg.get_action().takes_values() && !arg.is_require_equals_set();
     Some(match arg.get_value_names() {
-        Some([value, ..]) if arg.get_action().takes_values() => format!("--{long} {value}"),
+        Some([value, ..]) if needs_value => format!("--{long} {value}"),
         _ => format!("--{long}"),
     })
 }

@@ -14,6 +14,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use longhaul_harness::manual::assert_shown;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
@@ -191,6 +192,7 @@ fn assert_takeover(hosts: &'static str, addresses: &[String]) {
                 1,
                 "{printed}"
             );
+            assert_shown("docs/reference/hosts.md", "longhaul apply", &printed);
         });
 
         assert!(

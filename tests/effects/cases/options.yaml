@@ -46,6 +46,7 @@ samples:
   - --probes=4
   - --interval=11ms
   - --tolerance=7ms
+  - --push
   - --hosts=hosts.yaml
   - --containers=web,db
   - --targets=127.0.0.1:9

@@ -163,6 +163,7 @@ impl Read for TextReader<'_> {
 /// Reads a stream that has at most `max_bytes` bytes of text.
 ///
 /// Stops after [`HEAD_BYTES`] if `check_head` fails, so an endless stream is rejected early.
+#[expect(clippy::missing_panics_doc, reason = "the reader gives only UTF-8")]
 pub fn collect<E: From<TextDecodeError>>(
     reader: impl Read,
     max_bytes: u64,

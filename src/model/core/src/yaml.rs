@@ -116,6 +116,10 @@ pub fn to_string(value: &impl Serialize) -> String {
 }
 
 /// Like [`to_string`], but on one line and without a line break, as in `{a: [1, 2]}`.
+///
+/// # Panics
+///
+/// Panics if [`to_string`] does.
 pub fn to_line(value: &impl Serialize) -> String {
     let list = to_string(&FlowSeq([value]));
     let line = list.strip_circumfix("[", "]\n");

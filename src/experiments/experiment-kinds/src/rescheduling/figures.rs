@@ -285,7 +285,7 @@ fn single(
         }
         match moves.last_mut() {
             Some((last, count)) if row.at_s - *last < parameters.window.as_secs_f64() => {
-                *count += 1
+                *count += 1;
             }
             _ => moves.push((row.at_s, 1)),
         }

@@ -125,6 +125,7 @@ pub(crate) fn run<T: DeserializeOwned, E>(
 }
 
 /// Deserializes a `T` without compiling the parser for it.
+#[expect(clippy::missing_panics_doc, reason = "`run` calls the parser once")]
 pub fn from_deserializer<'de, T: DeserializeOwned, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<T, D::Error> {

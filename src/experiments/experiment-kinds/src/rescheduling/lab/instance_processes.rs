@@ -24,13 +24,13 @@ impl LabApplication<'_> {
         let earliest = Instant::now() + start_time.as_duration();
 
         let instance = self.instances[number];
-        if !self.lab.files.are_local() {
+        if self.lab.files.are_local() {
+            let service = self.service(number)?;
+            self.programs.services.insert(number, service);
+        } else {
             let args = self.service_args(number);
             self.lab.files.host(instance.node, number, &args)?;
             self.hosted.insert(number);
-        } else {
-            let service = self.service(number)?;
-            self.programs.services.insert(number, service);
         }
 
         let starting = StartingInstance {

@@ -162,10 +162,10 @@ pub(super) fn over_points(
     }
     match (first.is_above, result.is_above) {
         (Some(true), Some(false)) => {
-            seen.push_str(&format!("; below the claimed range at {point}"))
+            seen.push_str(&format!("; below the claimed range at {point}"));
         }
         (Some(false), Some(true)) => {
-            seen.push_str(&format!("; above the claimed range at {point}"))
+            seen.push_str(&format!("; above the claimed range at {point}"));
         }
         _ => seen.push_finding(result.verdict, format!("at {point}")),
     }
