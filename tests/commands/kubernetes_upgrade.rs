@@ -21,7 +21,8 @@ const PODS: &str = "--namespace shop --pods app=geth";
 struct Cluster(TempDir);
 
 impl Cluster {
-    /// Returns a cluster with the stored objects of 0.8.0, whose agents have no label of a protocol.
+    /// Returns a cluster with the stored objects of 0.8.0, whose agents have no label of a
+    /// protocol.
     fn new() -> Self {
         let cluster = Self(tempfile::tempdir().unwrap());
         cluster.write("get", GET);

@@ -57,8 +57,8 @@ fn sheet_option_selects_worksheet() {
         ("matrix generate cities book.xlsx --sheet cities", "a,0,101.205"),
         ("matrix diff net.csv book.xlsx --sheet matrix", ""),
         ("replay book.xlsx --sheet trace --dry-run", "7s"),
-        (format!("{PLACE} -d net.csv -t book.xlsx --sheet traffic").as_str(), cost),
-        (format!("{PLACE} -d book.xlsx -t traffic.xlsx --sheet matrix").as_str(), cost),
+        (format!("{PLACE} -m net.csv -t book.xlsx --sheet traffic").as_str(), cost),
+        (format!("{PLACE} -m book.xlsx -t traffic.xlsx --sheet matrix").as_str(), cost),
     ] {
         let (code, output) = longhaul(command);
         assert_eq!(code, Some(0), "{command}: {output}");
@@ -98,7 +98,7 @@ fn ignored_input_and_filled_paths_print_notes() {
         ("matrix generate pairs book.xlsx --sheet list", filled),
         ("matrix generate cities book.xlsx --sheet cities", "note: ignored columns: `height`\n"),
         ("matrix generate table net.csv --members members.csv", "note: members.csv: ignored columns: `rack`\n"),
-        (format!("{PLACE} -d net.csv -t traffic.xlsx").as_str(), "note: traffic.xlsx: ignored columns: `owner`\n"),
+        (format!("{PLACE} -m net.csv -t traffic.xlsx").as_str(), "note: traffic.xlsx: ignored columns: `owner`\n"),
     ] {
         let (_, output) = longhaul(command);
         assert!(output.starts_with(expected), "{command}: {output}");

@@ -15,7 +15,7 @@ use crate::traffic::Application;
 use longhaul_harness::uninterrupted;
 
 /// The value of each limit that a test is not about, as a busy machine exceeds the defaults.
-const PATIENCE: &str = "60s";
+const GENEROUS_LIMIT: &str = "60s";
 
 fn load(address: SocketAddr, args: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_longhaul"));
@@ -73,9 +73,9 @@ fn avoids_coordinated_omission() {
         "--for",
         "2s",
         "--timeout",
-        PATIENCE,
+        GENEROUS_LIMIT,
         "--lateness",
-        PATIENCE,
+        GENEROUS_LIMIT,
     ];
     let output = load(
         address,
@@ -222,7 +222,7 @@ fn reports_falling_behind_send_schedule() {
             "--connections",
             "1",
             "--timeout",
-            PATIENCE,
+            GENEROUS_LIMIT,
         ],
     );
     let text = String::from_utf8(output.stdout).unwrap();
@@ -241,7 +241,7 @@ fn reports_falling_behind_send_schedule() {
             "--in-flight",
             "1",
             "--lateness",
-            PATIENCE,
+            GENEROUS_LIMIT,
         ],
     );
     assert_eq!(output.status.code(), Some(1));
@@ -268,11 +268,11 @@ fn measures_many_clients_over_http1_and_http2() {
             "--arrivals",
             "poisson",
             "--lateness",
-            PATIENCE,
+            GENEROUS_LIMIT,
         ];
         let judged = [
             "--slo",
-            PATIENCE,
+            GENEROUS_LIMIT,
             "--at-least",
             "0.9",
             "--json",
@@ -318,7 +318,11 @@ fn distinguishes_kinds_of_failure() {
     ];
     let output = load(
         service.address(),
-        &[&args[..], &["--lateness", PATIENCE, "--at-least", "0.5"]].concat(),
+        &[
+            &args[..],
+            &["--lateness", GENEROUS_LIMIT, "--at-least", "0.5"],
+        ]
+        .concat(),
     );
     assert_eq!(output.status.code(), Some(1));
     let figures = figures(&folder);
@@ -344,7 +348,7 @@ fn distinguishes_kinds_of_failure() {
             "--for",
             "200ms",
             "--lateness",
-            PATIENCE,
+            GENEROUS_LIMIT,
         ],
     );
     let text = String::from_utf8(output.stdout).unwrap();
@@ -372,11 +376,11 @@ fn reports_results_per_request_kind() {
         "--csv",
         &csv,
         "--lateness",
-        PATIENCE,
+        GENEROUS_LIMIT,
         "--slo",
-        PATIENCE,
+        GENEROUS_LIMIT,
         "--timeout",
-        PATIENCE,
+        GENEROUS_LIMIT,
     ];
     let common = [&["--application", &application][..], &outputs].concat();
     let sent = |args: &[&str]| {

@@ -1,5 +1,5 @@
-//! Opens the objects that 0.8.0 stored in an API server, and checks that the schemas would keep them
-//! as they are written now.
+//! Opens the objects that 0.8.0 stored in an API server, and checks that the schemas would keep
+//! them as they are written now.
 //!
 //! Their matrix has 10 ms between the first two nodes, 40 ms between the first and the third, and
 //! 45 ms between the last two.

@@ -1,7 +1,8 @@
 //! The handshake between a session's client process and the keeper (the agent's daemon): one line
 //! in each direction.
 //!
-//! It is the same in all releases, as the client only relays lines, and `panic` must end any keeper.
+//! It is the same in all releases, as the client only relays lines, and `panic` must end any
+//! keeper.
 
 use std::time::Duration;
 

@@ -2,8 +2,9 @@
 //!
 //! There is no listening port. The client spawns the session, and the node is cleared when it ends.
 //!
-//! Any change to these messages needs a new [`PROTOCOL`](crate::peer_version::PROTOCOL). The request
-//! `hello` and the version in its response keep their form, so that a client can detect that.
+//! Any change to these messages needs a new [`PROTOCOL`](crate::peer_version::PROTOCOL). The
+//! request `hello` and the version in its response keep their form, so that a client can detect
+//! that.
 
 use std::net::IpAddr;
 

@@ -30,6 +30,7 @@ mod provenance;
 mod region_delay_files;
 mod region_expansion;
 mod resolved_rule;
+#[cfg(test)]
 mod row_edits;
 mod rule_field_types;
 mod rule_fields;
@@ -60,7 +61,6 @@ pub use mtu::{InvalidMtu, Mtu};
 pub use node_resolver::Regions;
 pub use path_rule::{DelayChange, PathChanges, PathRule, RateOrNone};
 pub(crate) use provenance::{ImpairmentProvenance, ProvenanceTable};
-pub use row_edits::RowChanges;
 pub use rule_fields::{RULE_FIELDS, RuleField};
 pub use rules::{
     ActiveFault, ActiveRejection, AffectedServices, Expiry, FaultCommand, NameScope, NodeRejection,

@@ -11,21 +11,19 @@ pub use super::delay_change::DelayChange;
 use super::distribution_files::DistributionFiles;
 use super::error::{ImpairmentFileErrorKind, NetworkLoadError};
 use super::impairment_builder::{FieldSourceLocation, ImpairmentBuilder};
-use super::node_resolver::{NodeResolver, Regions};
+use super::node_resolver::NodeResolver;
 use super::resolved_rule::ResolvedRule;
 pub use super::rule_field_types::RateOrNone;
 use super::rule_field_types::{DistributionSpec, EndpointPair, NodeSelector};
 use super::rule_fields::{Rule, RuleField};
 use super::shared_links::SharedLinkError;
-use longhaul_core::topology::{Node, NodeIndex, NodeName};
+use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Probability, Span};
 use longhaul_core::yaml::{FromStrValue, Located, YamlLocation};
 use longhaul_formats::ReadError;
 use longhaul_matrix::{DelayMatrix, MatrixError};
 use longhaul_shaping::QueueDocument;
-use longhaul_shaping::{
-    AccessLink, Distribution, Downlink, Impairment, PathImpairments, QueueConfig, Row,
-};
+use longhaul_shaping::{AccessLink, Distribution, Impairment, PathImpairments, QueueConfig};
 
 /// A rule that changes paths at run time. A rule that has nothing but endpoints resets its paths.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -272,49 +270,6 @@ impl PathRule {
     /// Returns `true` if the rule changes the access links of nodes.
     pub(super) fn changes_links(&self) -> bool {
         self.0.uplink.is_some() || self.0.downlink.is_some()
-    }
-
-    /// Updates the downlinks of the rule's source nodes. A reset rule restores a node's downlink
-    /// from `applied` if it covers all paths of that node.
-    pub(super) fn set_downlinks(
-        &self,
-        (nodes, regions): (&[Node], &Regions),
-        rows: &mut [Row],
-        applied: &[Row],
-    ) -> Result<(), ImpairmentFileErrorKind> {
-        if !self.changes_links() && !self.puts_back() {
-            return Ok(());
-        }
-        let names: Vec<NodeName> = nodes.iter().map(|node| node.name.clone()).collect();
-        let known = NodeResolver::in_regions(&names, regions.clone());
-        let (from, to) = self.0.ends();
-        let from = known.select(from).map_err(|(_, problem)| problem)?;
-        let to = known.select(to).map_err(|(_, problem)| problem)?;
-        let mut has_link = false;
-        for (node, row) in rows.iter_mut().enumerate().filter(|(node, _)| from[*node]) {
-            if let Some(change) = self.0.downlink {
-                let [current, original] = [&*row, &applied[node]]
-                    .map(|row| row.downlink.as_ref().map(|downlink| downlink.link));
-                let link = change
-                    .on(change.base(current, original))
-                    .map(AccessLink::checked)
-                    .transpose()
-                    .map_err(ImpairmentFileErrorKind::Link)?;
-                row.downlink = link.map(|link| Downlink::new(link, nodes, node));
-            } else if self.puts_back() && (0..nodes.len()).all(|other| other == node || to[other]) {
-                row.downlink.clone_from(&applied[node].downlink);
-            }
-            has_link |= row.downlink.is_some();
-            has_link |= row
-                .paths
-                .iter()
-                .any(|path| path.impairment.uplink.is_some());
-        }
-        let mut changes = [self.0.uplink, self.0.downlink].into_iter().flatten();
-        if !has_link && changes.any(|change| change.queue.is_some()) {
-            return Err(ImpairmentFileErrorKind::QueueAlone);
-        }
-        Ok(())
     }
 }
 

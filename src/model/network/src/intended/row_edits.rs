@@ -1,19 +1,21 @@
-//! Edits the current impairments of nodes directly, for agents that cannot store rules.
+//! Edits the impairments of nodes step by step, as a model for the tests of stored rules.
 
 use std::path::Path;
 
-use super::{ImpairmentFileErrorKind, IntendedNetwork, NetworkLoadError, PathRule, Regions};
-use longhaul_core::topology::Node;
+use super::node_resolver::NodeResolver;
+use super::rules::problem;
+use super::{ImpairmentFileErrorKind, IntendedNetwork, PathRule, Regions};
+use longhaul_core::topology::{Node, NodeName};
 use longhaul_core::yaml::YamlLocation;
 use longhaul_formats::read_bytes;
 use longhaul_matrix::MatrixError;
-use longhaul_shaping::{PathOverride, Row};
+use longhaul_shaping::{AccessLink, Downlink, PathOverride, Row};
 
 /// The result of a manual change: each node's new impairments, and the paths that changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RowChanges {
-    pub rows: Vec<Row>,
-    pub paths: Vec<PathOverride>,
+pub(crate) struct RowChanges {
+    pub(crate) rows: Vec<Row>,
+    pub(crate) paths: Vec<PathOverride>,
 }
 
 impl PathRule {
@@ -21,7 +23,7 @@ impl PathRule {
     ///
     /// The new rows keep a copy of the originally applied impairments, so that a reset rule can
     /// restore them.
-    pub fn on_rows(
+    pub(crate) fn on_rows(
         &self,
         nodes: &[Node],
         rows: &[Row],
@@ -63,13 +65,48 @@ impl PathRule {
             .collect();
         Ok(set)
     }
-}
 
-/// Returns the cause of an error in a rule that is not part of a file.
-pub(super) fn problem(error: NetworkLoadError) -> ImpairmentFileErrorKind {
-    match error {
-        NetworkLoadError::File { problem, .. } => *problem,
-        NetworkLoadError::Matrix(error) => ImpairmentFileErrorKind::Form(error.to_string()),
+    /// Updates the downlinks of the rule's source nodes. A reset rule restores a node's downlink
+    /// from `applied` if it covers all paths of that node.
+    fn set_downlinks(
+        &self,
+        (nodes, regions): (&[Node], &Regions),
+        rows: &mut [Row],
+        applied: &[Row],
+    ) -> Result<(), ImpairmentFileErrorKind> {
+        if !self.changes_links() && !self.puts_back() {
+            return Ok(());
+        }
+        let names: Vec<NodeName> = nodes.iter().map(|node| node.name.clone()).collect();
+        let known = NodeResolver::in_regions(&names, regions.clone());
+        let (from, to) = self.0.ends();
+        let from = known.select(from).map_err(|(_, problem)| problem)?;
+        let to = known.select(to).map_err(|(_, problem)| problem)?;
+        let mut has_link = false;
+        for (node, row) in rows.iter_mut().enumerate().filter(|(node, _)| from[*node]) {
+            if let Some(change) = self.0.downlink {
+                let [current, original] = [&*row, &applied[node]]
+                    .map(|row| row.downlink.as_ref().map(|downlink| downlink.link));
+                let link = change
+                    .on(change.base(current, original))
+                    .map(AccessLink::checked)
+                    .transpose()
+                    .map_err(ImpairmentFileErrorKind::Link)?;
+                row.downlink = link.map(|link| Downlink::new(link, nodes, node));
+            } else if self.puts_back() && (0..nodes.len()).all(|other| other == node || to[other]) {
+                row.downlink.clone_from(&applied[node].downlink);
+            }
+            has_link |= row.downlink.is_some();
+            has_link |= row
+                .paths
+                .iter()
+                .any(|path| path.impairment.uplink.is_some());
+        }
+        let mut changes = [self.0.uplink, self.0.downlink].into_iter().flatten();
+        if !has_link && changes.any(|change| change.queue.is_some()) {
+            return Err(ImpairmentFileErrorKind::QueueAlone);
+        }
+        Ok(())
     }
 }
 

@@ -154,8 +154,8 @@ pub fn tidy(interface: &str) -> Result<(), TcError> {
     }
 }
 
-/// Finds the devices of temporary delay lines whose process is gone, each with the interface that it
-/// was created for.
+/// Finds the devices of temporary delay lines whose process is gone, each with the interface that
+/// it was created for.
 pub(super) fn left(links: &[Link]) -> impl Iterator<Item = (&Link, &str)> {
     let sockets = std::fs::read_to_string("/proc/thread-self/net/packet").unwrap_or_default();
     let pairs = links

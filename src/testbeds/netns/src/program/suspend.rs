@@ -92,8 +92,8 @@ enum ThreadState {
 }
 
 impl ThreadState {
-    /// Interprets a state's letter and the mask of the process's pending signals. Returns `None` for
-    /// a thread that has exited.
+    /// Interprets a state's letter and the mask of the process's pending signals. Returns `None`
+    /// for a thread that has exited.
     fn new(state: char, pending: u64) -> Option<Self> {
         match state {
             'Z' | 'X' => None,

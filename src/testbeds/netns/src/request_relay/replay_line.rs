@@ -27,7 +27,8 @@ pub(super) struct ReplayLine {
 }
 
 impl ReplayLine {
-    /// Returns `None` for other requests and protocols, and for a layout that longhaul does not write.
+    /// Returns `None` for other requests and protocols, and for a layout that longhaul does not
+    /// write.
     pub(super) fn parse(line: &[u8]) -> Option<Self> {
         let ClientMessage {
             id,

@@ -165,7 +165,7 @@ impl Rules {
                 let before = sender.intent(to);
                 let before = before.unwrap_or_else(|| sender.base.to_node(&scope.nodes[to]));
                 step.changed(&names, (from, to), before, YamlLocation::File)
-                    .map_err(crate::intended::row_edits::problem)?;
+                    .map_err(super::problem)?;
             }
             let [uplink, downlink] = change_links(&rule.0, sender.links, sender.base_links);
             if let Some(link) = rule.0.downlink.and(downlink) {

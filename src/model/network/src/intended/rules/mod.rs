@@ -54,7 +54,9 @@ pub use self::restoration::RefreshStamp;
 pub use self::serialization::NodeRules;
 use self::setting::{PathSetting, SettingEffect, effects, signed};
 use super::resolved_rule::NodePair;
-use super::{AccessProfile, ImpairmentFileErrorKind, IntendedNetwork, PathRule, Regions};
+use super::{
+    AccessProfile, ImpairmentFileErrorKind, IntendedNetwork, NetworkLoadError, PathRule, Regions,
+};
 use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_shaping::Row;
@@ -448,5 +450,13 @@ fn select(
         Err(ImpairmentFileErrorKind::NoPathBetween)
     } else {
         Err(ImpairmentFileErrorKind::NoPath)
+    }
+}
+
+/// Returns the cause of an error in a rule that is not part of a file.
+pub(super) fn problem(error: NetworkLoadError) -> ImpairmentFileErrorKind {
+    match error {
+        NetworkLoadError::File { problem, .. } => *problem,
+        NetworkLoadError::Matrix(error) => ImpairmentFileErrorKind::Form(error.to_string()),
     }
 }
