@@ -18,10 +18,9 @@ const PAGE: &str = include_str!("../../docs/reference/limits.md");
 const SECOND: u64 = 1_000_000_000;
 const DAY: u64 = 24 * 3_600 * SECOND;
 
-/// Returns each limit's description in `docs/reference/limits.md`, with its value in the code.
-fn limits() -> BTreeMap<&'static str, String> {
+/// Returns the description of each count in `docs/reference/limits.md`, with its limit in the code.
+fn counts() -> impl Iterator<Item = (&'static str, String)> {
     let nodes_of_lab = longhaul_netns::addressing::MAX_LAB_NODES;
-    let replay = timeline::LATEST.as_nanos() / DAY;
     let counts = [
         ("nodes of a lab", nodes_of_lab as u64),
         ("hosts of an inventory", inventory::MAX_HOSTS as u64),
@@ -84,6 +83,14 @@ fn limits() -> BTreeMap<&'static str, String> {
             report::MAX_PICTURED as u64,
         ),
     ];
+    counts
+        .into_iter()
+        .map(|(what, max)| (what, max.to_string()))
+}
+
+/// Like [`counts`], with the limits that have a unit.
+fn limits() -> BTreeMap<&'static str, String> {
+    let replay = timeline::LATEST.as_nanos() / DAY;
     let quantities = [
         (
             "delay of a path",
@@ -122,10 +129,9 @@ fn limits() -> BTreeMap<&'static str, String> {
         ),
         ("length of a replay", replay, "days"),
     ];
-    let counts = counts.map(|(what, max)| (what, max.to_string()));
     let quantities =
         quantities.map(|(what, max, unit)| (what, format!("{max} {unit}").trim_end().to_owned()));
-    counts.into_iter().chain(quantities).collect()
+    counts().chain(quantities).collect()
 }
 
 #[test]

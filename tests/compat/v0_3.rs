@@ -66,7 +66,10 @@ fn interrupted_extension_is_reported_and_finished() {
     let before = contents(&folder.join("extending"));
     let printed = folder.run(0, "report extending --output paper");
     assert!(printed.contains("(12 of 16 trials)"), "{printed}");
-    assert!(contents(&folder.join("extending")) == before);
+    assert!(
+        contents(&folder.join("extending")) == before,
+        "the run has changed"
+    );
 
     let printed = folder.run(
         0,
