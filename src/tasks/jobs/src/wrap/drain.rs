@@ -16,6 +16,7 @@ use longhaul_netns::socket_relay::SenderPorts;
 use longhaul_network::intended::Rules;
 use longhaul_shaping::{Impairment, PortSide, ProtocolPorts, TransportProtocol};
 use longhaul_tc::line::loopback::ServerAddress;
+use longhaul_tc::nftables::{Hook, Rule, Table, TableEdit, TableFamily, TableLifetime};
 use longhaul_tc::tcp_sockets::{TcpSocket, TcpSockets};
 use longhaul_testbed::error::system;
 use longhaul_testbed::membership::is_replaying;
@@ -250,6 +251,8 @@ impl WrappedNetwork {
             return Ok(());
         }
 
+        let _filter = run_in(&self.client, || pass_only_resets(&sockets))
+            .map_err(system("cannot stop the connections to other hosts"))?;
         lab.clear()?;
         client
             .reset(is_open_to_other_host)
@@ -257,6 +260,24 @@ impl WrappedNetwork {
         thread::sleep(RESET_TIME);
         Ok(())
     }
+}
+
+/// Keeps the unfinished connections to other hosts from sending their lost data once the faults
+/// have ended. The filter lasts as long as the returned table.
+fn pass_only_resets(sockets: &[TcpSocket]) -> io::Result<Table> {
+    let table = Table::open(TableFamily::Inet, "longhaul-drain")?;
+    table.commit(&[
+        TableEdit::AddTable(TableLifetime::WithSocket),
+        TableEdit::AddChain("out", Some(Hook::Departure)),
+    ])?;
+    for socket in sockets
+        .iter()
+        .filter(|socket| is_open_to_other_host(socket))
+    {
+        let sent = Rule::default().connection(socket.local, socket.peer);
+        table.commit(&[TableEdit::AddRule("out", sent.not_resetting().discard())])?;
+    }
+    Ok(table)
 }
 
 /// Returns the impairments of a service, from its clients and to them.
