@@ -145,7 +145,7 @@ fn other_names_of_options() {
         ("traffic --source istio", "use --metrics"),
         ("set a b --regions net.csv", "use --region-file"),
         ("run x.yaml --on slurm", "use --engine"),
-        ("bench apply --repeat 2", "use --repetitions"),
+        ("bench lab --repeat 2", "use --repetitions"),
         ("manifests scheduler --patience 1s", "use --timeout"),
     ]);
 }

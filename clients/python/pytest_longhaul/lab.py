@@ -184,7 +184,7 @@ class Lab:
         With `drop_open`, the open connections lose all packets instead, and new ones work.
         """
         target = str(node) if port is None else f"{node}:{port}"
-        argv = ["reject", target, *_option("from", source), *(["--drop-open"] if drop_open else [])]
+        argv = ["reject", target, *_option("client", source), *(["--drop-open"] if drop_open else [])]
         return self._cause(argv, [*argv, "--clear"])
 
     def kill(self, program: str, *, on: Iterable[str] | None = None) -> Fault:

@@ -84,7 +84,7 @@ fn argument_hint(command: &[&str], argument: &str) -> Option<&'static str> {
         (["set" | "partition" | "heal", ..], "--from" | "--to" | "--src" | "--dst") => {
             "name the nodes without an option, as in `paris tokyo`"
         }
-        (["lab", "forward"], "--from") => {
+        (["lab", "forward"] | ["reject", ..], "--from") => {
             "use --client; if the pytest plugin ran this command, install the plugin of this release"
         }
         (["lab", "exec"], "-i" | "-t") => "leave it out; the command keeps this terminal",

@@ -323,6 +323,7 @@ fn repeat(input: &PageInput) -> Section {
 
 /// Rewrites a recorded command so that it repeats the run into a new folder.
 fn repeat_command<'a>(args: impl Iterator<Item = &'a str>) -> impl Iterator<Item = &'a str> {
+    // Stored runs may have the name `--out`.
     const FOLDER: [&str; 5] = ["--output", "--out", "-o", "--shard", "--skip"];
     let mut is_folder = false;
     args.enumerate().filter_map(move |(index, arg)| {

@@ -45,7 +45,7 @@ struct TraceReplayCli {
     timeout: Span,
     /// Maximum latency at which a request still counts as good
     #[arg(long, value_parser = time(Span::ZERO, YEAR))]
-    within: Span,
+    slo: Span,
     /// Maximum number of requests in flight
     #[arg(long)]
     in_flight: usize,
@@ -105,7 +105,7 @@ pub fn command() -> ExitCode {
         let ahead = wanted.saturating_sub(host_info::monotonic_ns()?);
         let records = run_from(&options, clock, clock.now() + Span::from_nanos(ahead))?;
         let qos = Qos {
-            within: args.within,
+            within: args.slo,
             at_least: 0.9,
             window: Span::from_secs(10),
         };
