@@ -123,7 +123,9 @@ pub mod placement {
 
     /// Schedulers that place a whole group of services at once.
     pub mod plugins {
-        pub use longhaul_policies::placement::plugins::{GroupPlan, GroupScheduler};
+        pub use longhaul_policies::placement::plugins::{
+            GroupPlan, GroupScheduler, Objectives, Parts,
+        };
 
         /// Uses the result of a slow scheduler if it arrives in time, and else that of a fast one.
         pub mod tiered {
@@ -147,5 +149,5 @@ pub mod topology {
 /// Times in integer nanoseconds. A one-way delay and a round-trip time are different types, so
 /// code that mixes them does not compile.
 pub mod units {
-    pub use longhaul_core::units::{Delay, DelayUnit, Moment, Rtt, Span, UnitError};
+    pub use longhaul_core::units::{Delay, DelayUnit, Deviation, Moment, Rtt, Span, UnitError};
 }
