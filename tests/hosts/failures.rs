@@ -69,9 +69,9 @@ fn ssh_errors_leave_hosts_unchanged() {
                 "cannot parse the handshake of the agent: missing field",
             ),
         ] {
-            let hello = format!(r#"{{"id":1,"response":{{"hello":{{"protocol":{protocol}}}}}}}"#);
+            let hello = format!(r#""response":{{"hello":{{"protocol":{protocol}}}}}}}"#);
             let script =
-                format!("#!/bin/sh\nread hello\necho welcome\necho '{hello}'\ncat > /dev/null\n");
+                format!("#!/bin/sh\necho welcome\nsed -u -n 's/\"request\":.*/{hello}/p'\n");
             executable::write(&agent, &script);
             let (_, error) = fixture.run_expecting(&[&apply[..], &["--push=no"]].concat(), 2);
             assert!(
