@@ -192,7 +192,10 @@ fn assert_takeover(hosts: &'static str, addresses: &[String]) {
                 1,
                 "{printed}"
             );
-            assert_shown("docs/reference/hosts.md", "longhaul apply", &printed);
+            // The hosts are back from the refresh that was not allowed to upgrade them.
+            let (back, rest) = printed.split_at(printed.find("note: ").unwrap());
+            assert_eq!(back.matches("back: ").count(), 3, "{printed}");
+            assert_shown("docs/reference/hosts.md", "longhaul apply", rest);
         });
 
         assert!(
