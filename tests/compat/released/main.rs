@@ -163,13 +163,6 @@ fn assert_takeover(hosts: &'static str, addresses: &[String]) {
         fixture.inventory("edge.yaml", by_v4, |host| {
             format!("addresses: [{}]", v4(host))
         });
-        // The kernel stops an interface while it adds or removes a `clsact` qdisc. That would drop
-        // the packets of eth1, which is stacked on eth0.
-        if addresses.len() > 1 {
-            for host in 0..3 {
-                fixture.on(host, "tc qdisc add dev eth0 clsact");
-            }
-        }
         let untouched = fixture.network_state(0);
         let cron = "apply net.csv --for 1h --refresh";
         site.run(old, cron, 0);

@@ -97,7 +97,7 @@ pub(super) fn renew(config: &DaemonConfig, host: &mut dyn HostKernel) -> Result<
 /// exit.
 ///
 /// The old keeper's filters see no packets once the interim process runs. Its capture program runs
-/// before the interim's filters, but lets packets pass once its row selects none.
+/// before the interim's capture, but lets packets pass once its row selects none.
 fn drain(
     old: &mut BlockingSession,
     state: &PredecessorState,

@@ -23,6 +23,8 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use ipnet::{Ipv4Net, Ipv6Net};
+use longhaul_shaping::CaptureAction;
 use nix::errno::Errno;
 
 use self::capture_maps::{CaptureMaps, name};
@@ -31,6 +33,8 @@ use self::syscall::AttachedProgram;
 
 /// Name of the program, which `bpftool` shows and by which longhaul recognises it.
 const PROGRAM_NAME: &str = "longhaul";
+/// Name of a temporary line's program, which shares the interface with the regular one.
+const INTERIM_NAME: &str = "lh_interim";
 /// The kernel requires a licence string. The program uses no GPL-only helpers.
 const LICENSE: &std::ffi::CStr = c"Apache-2.0";
 /// Time to wait for the BPF program of an exiting process to be detached.
@@ -111,7 +115,7 @@ impl CaptureProgram {
         device: u32,
         bare: bool,
     ) -> Result<(), BpfError> {
-        let program = self.load(device, bare)?;
+        let program = self.load(PROGRAM_NAME, device, bare)?;
         if let Some(attachment) = &mut self.attachment
             && syscall::link_info(attachment.link.as_fd())
                 .is_ok_and(|link| link.interface == interface)
@@ -126,6 +130,21 @@ impl CaptureProgram {
         let link = syscall::attach(program.as_fd(), interface).map_err(failed)?;
         self.attachment = Some(TcxAttachment { link, device });
         Ok(())
+    }
+
+    /// Redirects to `device` all packets that the earlier programs on `interface` let pass.
+    pub(super) fn interim(interface: u32, device: u32, bare: bool) -> Result<Self, BpfError> {
+        let mut capture = Self::new()?;
+        for everything in [Ipv4Net::default().into(), Ipv6Net::default().into()] {
+            capture
+                .maps
+                .set_prefix(&everything, Some(CaptureAction::Take))?;
+        }
+        let program = capture.load(INTERIM_NAME, device, bare)?;
+        let failed = BpfError::context("attach the temporary capture program to the interface");
+        let link = syscall::attach(program.as_fd(), interface).map_err(failed)?;
+        capture.attachment = Some(TcxAttachment { link, device });
+        Ok(capture)
     }
 
     pub(super) fn detach(&mut self) {
@@ -160,7 +179,7 @@ impl CaptureProgram {
         })
     }
 
-    fn load(&self, device: u32, bare: bool) -> Result<OwnedFd, BpfError> {
+    fn load(&self, program_name: &str, device: u32, bare: bool) -> Result<OwnedFd, BpfError> {
         let inputs = ProgramInputs {
             ipv4: self.maps.ipv4.descriptor(),
             ipv6: self.maps.ipv6.descriptor(),
@@ -169,7 +188,7 @@ impl CaptureProgram {
             bare,
         };
         let instructions = capture_program::assemble(&inputs);
-        syscall::load(&instructions, name(PROGRAM_NAME), LICENSE).map_err(|refused| {
+        syscall::load(&instructions, name(program_name), LICENSE).map_err(|refused| {
             BpfError::Verifier {
                 errno: refused.errno,
                 log: last_lines(&refused.log),
@@ -220,8 +239,10 @@ pub(super) fn is_on(interface: u32) -> bool {
 /// Returns `true` if other tools have attached programs to `interface`. Returns `false` if listing
 /// programs is not permitted.
 pub(super) fn has_others(interface: u32) -> bool {
-    let all = syscall::attached(interface).map_or(0, |all| all.len());
-    all > capture_programs(interface).map_or(0, |captures| captures.len())
+    let own = [PROGRAM_NAME, INTERIM_NAME].map(name);
+    let all = syscall::attached(interface).unwrap_or_default();
+    all.iter()
+        .any(|attached| !program_info(attached.program).is_ok_and(|info| own.contains(&info.name)))
 }
 
 /// Lists longhaul's programs on an interface. The list is empty if listing is not permitted or

@@ -94,7 +94,7 @@ fn run_on_frame(program: &OwnedFd, frame: &[u8]) -> i32 {
 
 /// Loads a program that redirects to the loopback interface. Test runs send nothing.
 fn load(capture: &CaptureProgram) -> OwnedFd {
-    capture.load(1, false).unwrap()
+    capture.load(PROGRAM_NAME, 1, false).unwrap()
 }
 
 fn net(text: &str) -> IpNet {

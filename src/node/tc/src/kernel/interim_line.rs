@@ -1,8 +1,8 @@
 //! [`InterimLine`]: keeps delaying packets while an interface's other longhaul state is recreated.
 //!
-//! It has its own delay line, device and filters, which precede the regular ones, so neither the
-//! old nor the new state touches them. If its process is killed, the leftovers drop packets until
-//! [`tidy`] or [`remove_all`](super::remove_all) removes them.
+//! It has its own delay line, device and capture, so neither the old nor the new state touches
+//! them. If its process is killed, leftover filters drop packets until [`tidy`] or
+//! [`remove_all`](super::remove_all) removes them.
 
 use std::collections::BTreeMap;
 use std::thread::sleep;
@@ -11,16 +11,19 @@ use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::link::LinkAttribute;
 
 use super::delay_line::start_line;
+use super::link_layer::Medium;
 use super::qdisc_cache::QdiscCache;
 use super::sweep::delete_hook;
 use super::tc_objects::{filters_at, unless_absent};
 use super::u32_rules::{INTERIM_PREFERENCE, family_of, protocol};
 use super::{device, hook_object, link_layer, offloads};
 use crate::TcError;
+use crate::bpf::CaptureProgram;
 use crate::codec::u32_filter::{KIND, KeyMatch, RuleAction, TOP, U32Options, U32Rule};
 use crate::codec::{Handle, TcObject};
 use crate::netlink::link::{self, Link, VethEnd};
 use crate::netlink::{Connection, Request};
+use longhaul_core::log::OrLog;
 use longhaul_core::units::Delay;
 use longhaul_line::DelayLine;
 use longhaul_shaping::{
@@ -39,6 +42,8 @@ const MARK: &str = "longhaul-interim";
 pub struct InterimLine {
     interface: String,
     line: DelayLine,
+    /// The capture, unless filters do that.
+    program: Option<CaptureProgram>,
     longest: Delay,
 }
 
@@ -49,7 +54,7 @@ impl InterimLine {
     pub fn start(interface: &str, row: &Row) -> Result<Self, TcError> {
         let mut connection = Connection::open()?;
         tidy(interface)?;
-        link_layer::detect(&mut connection, interface)?;
+        let bare = link_layer::detect(&mut connection, interface)? == Medium::Bare;
         let outer = device::existing(&mut connection, interface)?;
         let has_hook = QdiscCache::list(&mut connection)?
             .under(&mut connection, outer.index, Handle::CLSACT)?
@@ -81,20 +86,19 @@ impl InterimLine {
         let line = start_line(names[1], interface, &[])?;
         line.set_paths(&paths)?;
         let device = device::existing(&mut connection, names[0])?.index;
-        if !has_hook {
-            let message = RouteNetlinkMessage::NewQdisc(hook_object(outer.index).to_message());
-            connection.execute_one(Request::create(message, "add a clsact qdisc".to_owned()))?;
+
+        // The kernel stops an interface while it adds or removes a `clsact` qdisc, which drops the
+        // packets of the VLANs and macvlans on it.
+        let program = if has_hook {
+            None
+        } else {
+            CaptureProgram::interim(outer.index, device, bare)
+                .or_log("the temporary delay line uses filters")
+        };
+        if program.is_none() {
+            add_filters(&mut connection, &outer, device, has_hook)?;
         }
-        let filters = IpFamily::ALL.map(|family| {
-            let message = RouteNetlinkMessage::NewFilter(
-                filter(outer.index, family, Some(device)).to_message(),
-            );
-            Request::create(
-                message,
-                format!("redirect {family} packets to {}", names[0]),
-            )
-        });
-        connection.execute(&filters)?;
+
         let longest = paths
             .values()
             .map(Impairment::longest_delay)
@@ -103,6 +107,7 @@ impl InterimLine {
         Ok(Self {
             interface: interface.to_owned(),
             line,
+            program,
             longest,
         })
     }
@@ -112,9 +117,10 @@ impl InterimLine {
     }
 
     /// Stops capturing, and waits until the queued packets of all `lines` have been sent.
-    pub fn end_all(lines: Vec<Self>) -> Result<(), TcError> {
+    pub fn end_all(mut lines: Vec<Self>) -> Result<(), TcError> {
         let mut connection = Connection::open()?;
-        for line in &lines {
+        for line in &mut lines {
+            line.program = None;
             if let Some(outer) = link::find(&mut connection, &line.interface)? {
                 delete_filters(&mut connection, &outer)?;
             }
@@ -202,6 +208,24 @@ fn leave_hook(connection: &mut Connection, outer: &Link) -> Result<(), TcError> 
         return device::note_hook(connection, &mut device, &outer.name, true);
     }
     delete_hook(connection, outer.index, &outer.name)
+}
+
+fn add_filters(
+    connection: &mut Connection,
+    outer: &Link,
+    device: u32,
+    has_hook: bool,
+) -> Result<(), TcError> {
+    if !has_hook {
+        let message = RouteNetlinkMessage::NewQdisc(hook_object(outer.index).to_message());
+        connection.execute_one(Request::create(message, "add a clsact qdisc".to_owned()))?;
+    }
+    let filters = IpFamily::ALL.map(|family| {
+        let rule = filter(outer.index, family, Some(device)).to_message();
+        let what = format!("redirect {family} packets on {}", outer.name);
+        Request::create(RouteNetlinkMessage::NewFilter(rule), what)
+    });
+    Ok(connection.execute(&filters)?)
 }
 
 fn delete_filters(connection: &mut Connection, outer: &Link) -> Result<(), TcError> {

@@ -53,3 +53,20 @@ fn temporary_line_of_killed_process_is_removed() {
     }
     assert_eq!(everything(), before);
 }
+
+#[test]
+fn temporary_line_beside_a_capture_program_adds_no_qdisc() {
+    let Some(_lab) = lab(PROGRAM) else { return };
+    let qdiscs = || uncounted(&run("tc -j qdisc show dev eth0"));
+    let before = qdiscs();
+    let mut earlier = KernelTc::open("eth0").unwrap();
+    apply(&mut earlier, &some_row(), Backend::Userspace);
+
+    let interim = InterimLine::start("eth0", &some_row()).unwrap();
+    clear(&mut earlier).unwrap();
+
+    assert_eq!(qdiscs(), before);
+    assert!(fastest_ping("10.77.0.2") >= 20.0 && fastest_ping("fd77::2") >= 20.0);
+    InterimLine::end_all(vec![interim]).unwrap();
+    assert!(fastest_ping("10.77.0.2") < 20.0);
+}
