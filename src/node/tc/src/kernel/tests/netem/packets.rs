@@ -212,9 +212,10 @@ fn every_impairment_shows_in_pings() {
                 }),
                 "-c 200 -l 30",
             ),
+            // The fastest of these is judged, so they must outlast a stall of the machine.
             (
                 with(long.clone(), |path| path.reorder = reorder),
-                "-c 100 -l 30",
+                "-c 1000 -l 30",
             ),
         ];
         let found = measure(&lab, (&mut tc, backend), cases);
