@@ -239,10 +239,8 @@ pub(super) fn is_on(interface: u32) -> bool {
 /// Returns `true` if other tools have attached programs to `interface`. Returns `false` if listing
 /// programs is not permitted.
 pub(super) fn has_others(interface: u32) -> bool {
-    let own = [PROGRAM_NAME, INTERIM_NAME].map(name);
-    let all = syscall::attached(interface).unwrap_or_default();
-    all.iter()
-        .any(|attached| !program_info(attached.program).is_ok_and(|info| own.contains(&info.name)))
+    let all = syscall::attached(interface).map_or(0, |all| all.len());
+    all > capture_programs(interface).map_or(0, |captures| captures.len())
 }
 
 /// Lists longhaul's programs on an interface. The list is empty if listing is not permitted or

@@ -1,7 +1,7 @@
 //! Read-only preflight check of whether an interface can be impaired ([`examine`]).
 
-use super::device;
 use super::read::{HookQdisc, TcSnapshot};
+use super::{device, interim_line};
 use crate::netlink::link::{self, Link};
 use crate::netlink::{Connection, NetlinkError};
 use crate::{TcError, bpf};
@@ -74,7 +74,11 @@ pub(super) fn examine_with(names: &device::DeviceNames, interface: &str) -> Resu
     }
     let has_others =
         snapshot.capture.others > snapshot.capture.passing || bpf::has_others(link.index);
-    if has_others && link::find(&mut connection, CILIUM)?.is_some() {
+    // An agent may not read the names of programs, so that of a temporary line looks foreign.
+    if has_others
+        && link::find(&mut connection, CILIUM)?.is_some()
+        && !interim_line::stands_in(&link::list(&mut connection)?, interface)
+    {
         return unfit(
             interface,
             "Cilium's BPF programs on it handle packets before longhaul sees them; use nodes without Cilium".to_owned(),

@@ -54,10 +54,13 @@ fn temporary_line_of_killed_process_is_removed() {
     assert_eq!(everything(), before);
 }
 
+fn qdiscs() -> String {
+    uncounted(&run("tc -j qdisc show dev eth0"))
+}
+
 #[test]
 fn temporary_line_beside_a_capture_program_adds_no_qdisc() {
     let Some(_lab) = lab(PROGRAM) else { return };
-    let qdiscs = || uncounted(&run("tc -j qdisc show dev eth0"));
     let before = qdiscs();
     let mut earlier = KernelTc::open("eth0").unwrap();
     apply(&mut earlier, &some_row(), Backend::Userspace);
@@ -69,4 +72,15 @@ fn temporary_line_beside_a_capture_program_adds_no_qdisc() {
     assert!(fastest_ping("10.77.0.2") >= 20.0 && fastest_ping("fd77::2") >= 20.0);
     InterimLine::end_all(vec![interim]).unwrap();
     assert!(fastest_ping("10.77.0.2") < 20.0);
+}
+
+#[test]
+fn temporary_capture_program_is_not_taken_for_one_of_cilium() {
+    let Some(_lab) = lab(PROGRAM) else { return };
+    run("ip link add cilium_host type veth peer name cilium_net");
+    let interim = InterimLine::start("eth0", &some_row()).unwrap();
+
+    examine("eth0").unwrap();
+
+    InterimLine::end_all(vec![interim]).unwrap();
 }
