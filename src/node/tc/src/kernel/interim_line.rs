@@ -160,12 +160,13 @@ pub fn tidy(interface: &str) -> Result<(), TcError> {
     }
 }
 
-/// Returns `true` if one of `links` is the device of a temporary delay line for `interface`.
+/// Returns `true` if one of `links` is the device of a running temporary delay line for `interface`.
 pub(super) fn stands_in(links: &[Link], interface: &str) -> bool {
     links
         .iter()
         .filter_map(|link| device::read_alias(MARK, link.alias.as_deref()?))
         .any(|(served, _)| served == interface)
+        && left(links).all(|(_, served)| served != interface)
 }
 
 /// Finds the devices of temporary delay lines whose process is gone, each with the interface that

@@ -241,3 +241,13 @@ fn rejects_interface_managed_by_cilium() {
     let refused = crate::examine("eth0").unwrap_err().to_string();
     assert!(refused.contains("Cilium's BPF programs on it"), "{refused}");
 }
+
+#[test]
+fn temporary_line_of_killed_process_does_not_hide_cilium() {
+    let Some(_lab) = lab(PROGRAM) else { return };
+    drop(InterimLine::start("eth0", &some_row()).unwrap());
+    let _program = bpf::other_program("cil_to_netdev", index_of("eth0"));
+    run("ip link add cilium_host type veth peer name cilium_net");
+    let refused = crate::examine("eth0").unwrap_err().to_string();
+    assert!(refused.contains("Cilium's BPF programs on it"), "{refused}");
+}
