@@ -1,6 +1,7 @@
 //! The state that `report --check --changes` keeps between its runs.
 
 use std::collections::BTreeSet;
+use std::ffi::OsStr;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -20,6 +21,8 @@ const OVERLAP_TIMEOUT: Duration = Duration::from_secs(120);
 struct CheckState {
     alarms: AlarmState,
     has_skipped_lines: bool,
+    #[serde(default)]
+    has_unreadable_files: bool,
 }
 
 pub(super) struct CheckMemory {
@@ -42,6 +45,11 @@ impl CheckMemory {
     /// Records whether the recording has invalid lines. Returns `true` if it had some before.
     pub(super) fn replace_skipped(&mut self, has_skipped_lines: bool) -> bool {
         std::mem::replace(&mut self.state.has_skipped_lines, has_skipped_lines)
+    }
+
+    /// Records whether rotated files are unreadable. Returns `true` if some were before.
+    pub(super) fn replace_unreadable(&mut self, has_unreadable_files: bool) -> bool {
+        std::mem::replace(&mut self.state.has_unreadable_files, has_unreadable_files)
     }
 
     /// Prints the changes, and only then remembers them.
@@ -68,6 +76,30 @@ fn warn_of_repetition(error: &MemoryError) {
     output::eprint([Message::warning(warning)]);
 }
 
+/// Returns the files that are older parts of another one of the `files`.
+pub(super) fn rotated_files(files: &[PathBuf]) -> Vec<PathBuf> {
+    let mut rotated = Vec::new();
+    for name in recording_names(files) {
+        let mut parts: Vec<&PathBuf> = files.iter().collect();
+        parts.retain(|file| is_part_of(&unrotated(file), &name));
+        // The current file has the shortest name.
+        parts.sort_by_key(|file| file.file_name().map(OsStr::len));
+        rotated.extend(parts.into_iter().skip(1).cloned());
+    }
+    rotated
+}
+
+/// Returns `true` if `file` is the `recording`, or has only a number or a date appended to it.
+fn is_part_of(file: &str, recording: &str) -> bool {
+    file.strip_prefix(recording).is_some_and(|suffix| {
+        suffix.chars().all(is_in_rotation_suffix) && !suffix.starts_with(char::is_numeric)
+    })
+}
+
+fn is_in_rotation_suffix(c: char) -> bool {
+    c.is_ascii_digit() || ".-_".contains(c)
+}
+
 /// Returns the absolute paths that the files had before their rotation.
 fn recording_names(files: &[PathBuf]) -> Vec<String> {
     let names: BTreeSet<String> = files.iter().map(|file| unrotated(file)).collect();
@@ -83,10 +115,13 @@ fn unrotated(file: &Path) -> String {
     let file = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
     let folder = file.parent().and_then(|folder| folder.canonicalize().ok());
     let name = file.file_name().unwrap_or_default().to_string_lossy();
-    let name = name.strip_suffix(".gz").unwrap_or(&name);
+    let name = match name.rsplit_once('.') {
+        Some((plain, "gz" | "xz" | "bz2" | "zst")) => plain,
+        _ => &name,
+    };
 
     // Only a number after an extension is that of a rotation; `ping-10.0.0.1` keeps its own.
-    let stem = name.trim_end_matches(|c: char| c.is_ascii_digit() || ".-_".contains(c));
+    let stem = name.trim_end_matches(is_in_rotation_suffix);
     let is_extension = |end: &str| end.chars().all(|c| c.is_ascii_alphabetic());
     let has_extension = stem
         .rsplit_once('.')
@@ -114,6 +149,24 @@ mod tests {
             assert_eq!(names(files), names("day.csv"), "{files}");
         }
         assert_eq!(names("day day.1 day.2.gz"), names("day"));
+    }
+
+    #[test]
+    fn only_older_parts_of_a_named_file_are_rotated() {
+        for (files, rotated) in [
+            ("day.csv.2.xz day.csv day.csv.1", "day.csv.1 day.csv.2.xz"),
+            ("day day-20270104", "day-20270104"),
+            ("a.csv b.csv.gz", ""),
+            ("ping-10.0.0.1 ping-10.0.0.12", ""),
+        ] {
+            let [files, rotated] = [files, rotated].map(|names| {
+                names
+                    .split_whitespace()
+                    .map(PathBuf::from)
+                    .collect::<Vec<_>>()
+            });
+            assert_eq!(rotated_files(&files), rotated);
+        }
     }
 
     #[test]

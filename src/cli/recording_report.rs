@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use anyhow::ensure;
 use clap::Args;
 
-use super::check_memory::CheckMemory;
+use super::check_memory::{CheckMemory, rotated_files};
 use super::exit_codes::yes_or_no;
 use super::json_option::JsonOutputArgs;
 use super::matrix::print_note;
@@ -18,8 +18,8 @@ use longhaul_core::sanitize::shown_path;
 use longhaul_core::storage;
 use longhaul_core::storage::output_directory;
 use longhaul_core::storage::overwrite_policy::OutputKind;
-use longhaul_network::timeline::{LogError, SkippedLines, scan_logs};
-use longhaul_report::recording::{Analysis, HistoryBuilder};
+use longhaul_network::timeline::{LogError, SkippedLines, TraceSelection, scan_logs};
+use longhaul_report::recording::{Analysis, HistoryBuilder, LOOKBACK};
 use longhaul_report::recording_report::{self, PAGE_START};
 
 /// The options of `report` that apply only to recordings.
@@ -35,6 +35,31 @@ pub(super) struct RecordingReportArgs {
     selection: TraceSelectionArgs,
     #[command(flatten)]
     json: JsonOutputArgs,
+}
+
+/// The parts of a recording that could not be read.
+struct Omissions {
+    lines: Option<SkippedLines>,
+    files: Vec<LogError>,
+}
+
+impl Omissions {
+    /// Prints the warnings that an earlier check has not.
+    fn warn(&self, mut memory: Option<&mut CheckMemory>) {
+        let has_lines = self.lines.is_some();
+        let knows_lines = (memory.as_mut()).is_some_and(|own| own.replace_skipped(has_lines));
+        if !knows_lines && let Some(skipped) = &self.lines {
+            warn_of_skipped(skipped);
+        }
+
+        let knows_files = memory.is_some_and(|own| own.replace_unreadable(!self.files.is_empty()));
+        if !knows_files && let Some(first) = self.files.first() {
+            output::eprint([Message::warning(match self.files.len() {
+                1 => format!("1 rotated file is skipped: {first}"),
+                count => format!("{count} rotated files are skipped; the first: {first}"),
+            })]);
+        }
+    }
 }
 
 impl RecordingReportArgs {
@@ -53,10 +78,15 @@ impl RecordingReportArgs {
         Ok(())
     }
 
-    fn read(&self, files: &[PathBuf]) -> Result<(Analysis, Option<SkippedLines>), LogError> {
+    fn read(&self, files: &[PathBuf]) -> Result<(Analysis, Omissions), LogError> {
+        let rotated = rotated_files(files);
         let read_part = |selection: &TraceSelectionArgs| {
             let mut builder = HistoryBuilder::default();
-            let scan = scan_logs(files, selection.selection(), &mut |sample| {
+            let selection = TraceSelection {
+                lookback: LOOKBACK,
+                ..selection.selection()
+            };
+            let scan = scan_logs(files, &rotated, selection, &mut |sample| {
                 builder.add(sample);
             })?;
             for note in &scan.trace.notes {
@@ -64,7 +94,10 @@ impl RecordingReportArgs {
             }
             Ok((
                 builder.analyse(scan.trace, scan.has_round_trips),
-                scan.skipped,
+                Omissions {
+                    lines: scan.skipped,
+                    files: scan.unreadable,
+                },
             ))
         };
 
@@ -140,12 +173,9 @@ pub(super) fn run(
 
     // The memory comes first, so that overlapping checks see the recording in their order.
     let mut memory = (args.changes).then(|| CheckMemory::open(files, &args.selection.path_flags()));
-    let (analysis, skipped) = args.read(files)?;
+    let (analysis, omissions) = args.read(files)?;
     let history = &analysis.history;
-    let has_warned = (memory.as_mut()).is_some_and(|own| own.replace_skipped(skipped.is_some()));
-    if !has_warned && let Some(skipped) = &skipped {
-        warn_of_skipped(skipped);
-    }
+    omissions.warn(memory.as_mut());
 
     let name = match files {
         [first, rest @ ..] if !rest.is_empty() => {

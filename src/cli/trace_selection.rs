@@ -3,6 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::Args;
+use jiff::tz::TimeZone;
 
 use longhaul_network::timeline::{PathFilter, TimeBound, TraceSelection};
 
@@ -21,10 +22,11 @@ impl TimeWindowArgs {
         TraceSelection {
             since: self.since.clone(),
             until: self.until.clone(),
-            paths: Vec::new(),
             now: SystemTime::now()
                 .duration_since(UNIX_EPOCH)
                 .unwrap_or_default(),
+            zone: Some(TimeZone::system()),
+            ..TraceSelection::default()
         }
     }
 }

@@ -128,6 +128,31 @@ fn round_trips_stay_round_trips_in_every_kind_of_log() {
 }
 
 #[test]
+fn times_without_a_zone_are_local() {
+    let folder = tempfile::tempdir().unwrap();
+    let local = |round| format!("2027-01-01 01:{:02}:{:02}", round / 60, round % 60);
+    let table = lines(|round, time| format!("{},{time}", local(round)));
+    // BusyBox counts from 0, and a script has added the times.
+    let pings = lines(|round, time| {
+        let at = local(round);
+        format!("[{at}.0{time}] 64 bytes from 192.0.2.1: seq={round} ttl=57 time={time} ms")
+    });
+
+    for log in ["time,rtt\n".to_owned() + &table.concat(), pings.concat()] {
+        fs::write(folder.path().join("a.log"), log).unwrap();
+        let output = Command::new(env!("CARGO_BIN_EXE_longhaul"))
+            .args(["report", "a.log", "--json"])
+            .env("TZ", "CET-1CEST,M3.5.0,M10.5.0/3")
+            .current_dir(folder.path())
+            .output()
+            .unwrap();
+        assert_eq!(String::from_utf8_lossy(&output.stderr), "");
+        let document: Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert_rise(document["incidents"].as_array().unwrap());
+    }
+}
+
+#[test]
 fn loss_of_round_trips_keeps_its_value() {
     let folder = tempfile::tempdir().unwrap();
     let lines = lines(|round, time| format!("{},20,{}%", START + round * 300, time - 20));

@@ -148,7 +148,7 @@ fn rotated_and_gzipped_files_are_one_recording() {
     let packed = fs::read(path.join("log.csv.2.gz")).unwrap();
     fs::write(path.join("log.csv.2.gz"), &packed[..packed.len() / 2]).unwrap();
     assert_has(
-        &expect_exit(path, &format!("report {files}"), 2),
+        &expect_exit(path, "report day.csv log.csv.2.gz", 2),
         "log.csv.2.gz is damaged",
     );
 }
@@ -190,6 +190,95 @@ fn check_prints_only_what_is_wrong_now() {
         assert!(printed.lines().count() <= 2, "{printed}");
     }
     expect_exit(folder.path(), "report day.csv", 0);
+}
+
+/// Writes four days up to now, in which `values` gives the line of each age in minutes, if any.
+fn live_recording(values: fn(u64) -> Option<&'static str>) -> TempDir {
+    let now = UNIX_EPOCH.elapsed().unwrap().as_secs();
+    let mut text = "time,from,to,delay_ms,loss\n".to_owned();
+    for age in (0..4 * 288).rev().map(|rounds| rounds * 5) {
+        let time = now - age * 60;
+        writeln!(text, "{time},web,cache,5,0%").unwrap();
+        if let Some(values) = values(age) {
+            writeln!(text, "{time},web,db,{values}").unwrap();
+        }
+    }
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("day.csv"), text).unwrap();
+    folder
+}
+
+#[test]
+fn short_window_does_not_silence_the_alarm() {
+    let risen = live_recording(|age| Some(if age < 120 { "100,0%" } else { "10,0%" }));
+    let left = live_recording(|age| (age >= 120).then_some("10,0%"));
+    for (folder, words) in [(risen, "rose from 10.0 ms to 100 ms"), (left, "gap")] {
+        for window in ["", " --since 1h", " --since 12m"] {
+            let line = format!("report day.csv{window}");
+            assert_has(
+                &expect_exit(folder.path(), &format!("{line} --check"), 1),
+                words,
+            );
+            assert_has(&expect_exit(folder.path(), &line, 0), "WRONG NOW");
+        }
+    }
+
+    let ended = live_recording(|age| {
+        Some(if (120..240).contains(&age) {
+            "100,0%"
+        } else {
+            "10,0%"
+        })
+    });
+    let printed = expect_exit(ended.path(), "report day.csv --since 28m", 0);
+    assert_has(&printed, "(25 min), UTC\nNothing changed");
+    assert_has(&printed, "OK: nothing is wrong now");
+}
+
+#[test]
+fn verdict_names_a_rise_that_has_become_normal() {
+    let folder = live_recording(|age| Some(if age < 25 * 60 { "100,0%" } else { "10,0%" }));
+    for line in ["report day.csv", "report day.csv --since 1h"] {
+        assert_has(
+            &expect_exit(folder.path(), line, 0),
+            "no alarm, but not over: web → db: one-way delay rose from 10.0 ms to 100 ms",
+        );
+        assert_eq!(
+            expect_exit(folder.path(), &format!("{line} --check"), 0),
+            ""
+        );
+    }
+}
+
+#[test]
+fn unreadable_rotated_file_costs_one_warning() {
+    let folder = live_recording(|age| Some(if age < 30 { "NaN,100%" } else { "10,0%" }));
+    let path = folder.path();
+    fs::write(path.join("day.csv.1"), "out of memory\n").unwrap();
+    fs::write(path.join("day.csv.2.xz"), b"\xfd7zXZ\0\0\x04").unwrap();
+    let check = || {
+        let output = Command::new(env!("CARGO_BIN_EXE_longhaul"))
+            .args([
+                "report",
+                "day.csv.1",
+                "day.csv",
+                "day.csv.2.xz",
+                "--check",
+                "--changes",
+            ])
+            .env("XDG_STATE_HOME", path.join("state"))
+            .current_dir(path)
+            .output()
+            .unwrap();
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(1), "{printed}");
+        printed
+    };
+
+    let printed = check();
+    assert_has(&printed, "began: web → db: outage");
+    assert_has(&printed, "warning: 2 rotated files are skipped");
+    assert_eq!(check(), "");
 }
 
 #[test]

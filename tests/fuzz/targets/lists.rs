@@ -148,9 +148,11 @@ pub(crate) fn ping(bytes: &[u8]) {
         outcome(parse_pings(&[log], &addresses, lenient(bytes)), bytes);
     }
 
-    let mut logs = PingLogs::new(|text| Duration::try_from_secs_f64(text.parse().ok()?).ok());
+    let mut logs = PingLogs::default();
     for line in String::from_utf8_lossy(bytes).lines() {
-        logs.add_line(line);
+        logs.add_line(line, |text| {
+            Duration::try_from_secs_f64(text.parse().ok()?).ok()
+        });
     }
     for sample in logs.into_series().unwrap_or_default().values().flatten() {
         assert!(sample.lost <= sample.sent && sample.sent > 0);

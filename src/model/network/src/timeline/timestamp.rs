@@ -1,7 +1,7 @@
 //! Relative and absolute timestamps in traces ([`Timestamp`]).
 
 use jiff::fmt::temporal::Pieces;
-use jiff::tz::Offset;
+use jiff::tz::{Offset, TimeZone};
 
 use super::TimeOffsetError;
 use super::time_offset::parse_nanos;
@@ -88,10 +88,65 @@ fn date(text: &str) -> Option<u128> {
     instant.as_nanosecond().try_into().ok()
 }
 
-/// Returns `true` if a valid timestamp has a time of day, but no zone.
-pub(super) fn lacks_zone(text: &str) -> bool {
-    split_date(text)
-        .is_some_and(|(_, time)| !time.is_empty() && !time.contains(['+', '-', '−', 'Z', 'z', 'T']))
+/// Returns `true` if a valid timestamp is a date without a zone.
+fn lacks_zone(text: &str) -> bool {
+    split_date(text).is_some_and(|(_, time)| !time.contains(['+', '-', '−', 'Z', 'z', 'T']))
+}
+
+/// Parses the times of a log in the order of its rows. Those without a zone are local.
+#[derive(Debug, Default)]
+pub(super) struct LogClock {
+    /// `None` stands for UTC.
+    zone: Option<TimeZone>,
+    /// The last three local times, the latest first, in nanoseconds since the Unix epoch.
+    recent: [Option<i128>; 3],
+}
+
+impl LogClock {
+    pub(super) fn new(zone: Option<TimeZone>) -> Self {
+        Self {
+            zone,
+            recent: [None; 3],
+        }
+    }
+
+    /// Like [`Timestamp::parse`], in the zone of the log.
+    pub(super) fn parse(
+        &mut self,
+        text: &str,
+        plain: Option<u64>,
+    ) -> Result<Timestamp, TimeOffsetError> {
+        let parsed = Timestamp::parse(text, plain)?;
+        if !lacks_zone(text) {
+            return Ok(parsed);
+        }
+        Ok(self
+            .localize(parsed.nanos())
+            .map_or(parsed, Timestamp::Clock))
+    }
+
+    /// Converts a time that was read as UTC. If clocks went back, it has two meanings, and the rows
+    /// before it decide.
+    fn localize(&mut self, as_utc: u128) -> Option<u128> {
+        let zone = self.zone.as_ref()?;
+        let instant = jiff::Timestamp::from_nanosecond(as_utc.try_into().ok()?).ok()?;
+        let meanings = zone.to_ambiguous_timestamp(Offset::UTC.to_datetime(instant));
+        let first = meanings.compatible().ok()?.as_nanosecond();
+        let second = meanings.later().ok()?.as_nanosecond();
+
+        let is_second = (self.expected())
+            .is_some_and(|expected| second.abs_diff(expected) <= first.abs_diff(expected));
+        let time = if is_second { second } else { first };
+        self.recent = [Some(time), self.recent[0], self.recent[1]];
+        time.try_into().ok()
+    }
+
+    /// Predicts the next time. Of the last two steps, the longer one may have been a gap.
+    fn expected(&self) -> Option<i128> {
+        let steps =
+            (self.recent.array_windows()).filter_map(|&[later, earlier]| Some(later? - earlier?));
+        Some(self.recent[0]? + steps.min_by_key(|step| step.abs()).unwrap_or(0))
+    }
 }
 
 /// Splits a date after the separator before its time of day. Returns `None` for a number, although
@@ -105,13 +160,39 @@ fn split_date(text: &str) -> Option<(&str, &str)> {
 mod tests {
     use super::*;
 
+    /// Returns the minutes since the local midnight of the night in which Berlin's clocks go back.
+    fn minutes_in_berlin(times: &str) -> Vec<u128> {
+        let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").ok();
+        let mut clock = LogClock::new(zone);
+        let midnight = date("2026-10-24T22:00Z").expect("the date is valid");
+        let minutes = times.split(' ').map(|time| {
+            let parsed = clock.parse(&format!("2026-10-25 {time}"), None);
+            (parsed.expect("the time is valid").nanos() - midnight) / 60_000_000_000
+        });
+        minutes.collect()
+    }
+
     #[test]
-    fn only_a_time_of_day_can_lack_a_zone() {
-        assert!(lacks_zone("2023-11-14T10:00"));
-        for rest in ["", " 10:00Z", " 10:00 UTC", " 10:00 GMT", "T10:00-01:00"] {
-            assert!(!lacks_zone(&format!("2023-11-14{rest}")), "{rest}");
+    fn order_of_rows_resolves_the_hour_that_repeats() {
+        for (times, minutes) in [
+            (
+                "01:45 02:15 02:45 02:15 02:45 03:15",
+                &[105, 135, 165, 195, 225, 255][..],
+            ),
+            (
+                "02:50 02:50 02:55 02:55 02:00 02:00",
+                &[170, 170, 175, 175, 180, 180],
+            ),
+            ("00:00 01:00 02:00 02:00 03:00", &[0, 60, 120, 180, 240]),
+            (
+                "03:05 03:00 02:55 02:30 02:05 02:55",
+                &[245, 240, 235, 210, 185, 175],
+            ),
+            ("00:00 00:05 02:10 02:15", &[0, 5, 130, 135]),
+            ("01:00Z 01:00+01:00", &[180, 120]),
+        ] {
+            assert_eq!(minutes_in_berlin(times), minutes, "{times}");
         }
-        assert!(!lacks_zone("1700000000000.5"));
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
+use longhaul_core::units::nanos;
 use longhaul_network::timeline::{TraceSample, TraceScan};
 
 use super::path_log::{LATE, PathLog};
@@ -42,6 +43,13 @@ impl HistoryBuilder {
 
     /// `has_round_trips` is true if all delays are halves of round trips, with their whole loss.
     pub fn analyse(mut self, scan: TraceScan, has_round_trips: bool) -> Analysis {
+        let since = scan.since.unwrap_or_default();
+        if !scan.is_measured {
+            // The scan repeats the values that hold at the start of the window.
+            for samples in self.paths.values_mut() {
+                samples.retain(|sample| sample.at >= nanos(since));
+            }
+        }
         let mut round_trips = self.remove_replies();
         if has_round_trips {
             round_trips.extend(self.paths.keys());
@@ -73,6 +81,7 @@ impl HistoryBuilder {
             interval: intervals.get(intervals.len() / 2).copied(),
             interval_range: interval_range(&logs),
             samples: logs.iter().map(|log| log.len() as u64).sum(),
+            most_samples: logs.iter().map(PathLog::measured).max().unwrap_or(0),
             paths: Vec::new(),
             incidents: Vec::new(),
         };
@@ -86,15 +95,19 @@ impl HistoryBuilder {
         let buckets = (1_000_000 / logs.len().max(1)).clamp(64, 1000);
         let mut findings = Vec::new();
         for log in logs {
-            let (path, found) = log.analyse(&history, sampled, buckets);
+            let (path, found) = log.analyse(&history, sampled, since, buckets);
             history.paths.push(path);
             findings.push(found);
         }
         history.incidents = incidents::combine(&history, &findings);
-        Analysis {
+        let mut analysis = Analysis {
             history,
             samples: findings.into_iter().map(|found| found.samples).collect(),
+        };
+        if scan.is_measured && scan.since.is_some() {
+            analysis.crop(since, buckets);
         }
+        analysis
     }
 
     /// Removes the paths from targets, which only answer probes. Returns the paths to them, whose

@@ -26,6 +26,8 @@ pub struct History {
     /// Shortest and longest interval that was kept for a while, if they differ widely.
     pub interval_range: Option<[Duration; 2]>,
     pub samples: u64,
+    /// Highest number of measured samples by which a path was judged, also before the window.
+    pub most_samples: u64,
     /// Sorted by `from`, then `to`.
     pub paths: Vec<PathHistory>,
     /// Those that are wrong at the end come first, and then the most severe.

@@ -3,7 +3,8 @@
 //! [`HistoryBuilder`] collects the samples, in any order. Each path then yields `buckets` for its
 //! graph, and findings: of `delay`, from the `segments` between its `change_points`, of `loss`, and
 //! of the `coverage` of time. `incidents` names the place of each of the `clusters` of simultaneous
-//! findings. `alarms` compares the incidents with those that an earlier check has reported.
+//! findings. `window` removes the earlier samples that only showed what is normal. `alarms` compares
+//! the incidents with those that an earlier check has reported.
 
 mod alarms;
 mod buckets;
@@ -21,6 +22,7 @@ mod sample;
 mod segments;
 #[cfg(test)]
 mod tests;
+mod window;
 
 pub use alarms::AlarmState;
 pub(crate) use alarms::{Change, EndedAlarm, Symptom};
@@ -29,3 +31,4 @@ pub use history::{
     Bucket, DelayChange, DelaySpread, History, Incident, IncidentKind, IncidentState, LossEpisode,
     PathHistory, Period, Recency, Subject,
 };
+pub use window::LOOKBACK;

@@ -79,6 +79,14 @@ impl PathLog {
         self.samples.len()
     }
 
+    /// Returns the number of samples that have a delay or a loss.
+    pub(super) fn measured(&self) -> u64 {
+        self.samples
+            .iter()
+            .filter(|sample| sample.is_measured())
+            .count() as u64
+    }
+
     pub(super) fn first(&self) -> u64 {
         self.samples[0].at
     }
@@ -101,11 +109,13 @@ impl PathLog {
         self.last_interval().max(latest.min(LONG_INTERVAL))
     }
 
-    /// Reduces the path to `max_buckets`, and finds its incidents. `sampled` spans all paths.
+    /// Reduces the path to `max_buckets`, and finds its incidents that had not ended by `since`.
+    /// `sampled` spans all paths.
     pub(super) fn analyse(
         mut self,
         history: &History,
         sampled: Period,
+        since: Duration,
         max_buckets: usize,
     ) -> (PathHistory, PathFindings) {
         let (ends, _) = sample_ends(&self.samples, &self.outside);
@@ -172,6 +182,8 @@ impl PathLog {
                 _ => finding.state_at_end(is_ongoing),
             };
         }
+
+        (found.findings).retain(|own| own.state != IncidentState::Ended || own.period.end > since);
 
         found.samples = self.samples;
         enter_extremes(&mut path, &found, history.end);

@@ -147,6 +147,7 @@ impl Scenario {
             has_dates: true,
             is_measured: true,
             covered: None,
+            since: None,
             times_outside: BTreeMap::new(),
             now: None,
             notes: Vec::new(),

@@ -35,7 +35,10 @@ pub fn changes(analysis: &Analysis, state: &mut AlarmState, file: &str) -> Vec<M
             "and {more}; `longhaul report` lists all incidents"
         )));
     }
-    messages.push(Message::verdict(format!("{} ({file})", verdict(history))));
+    messages.push(Message::verdict(format!(
+        "{} ({file})",
+        verdict(history, state)
+    )));
     messages
 }
 
@@ -111,7 +114,8 @@ fn place(paths: &[[String; 2]]) -> String {
     }
 }
 
-fn verdict(history: &History) -> String {
+fn verdict(history: &History, state: &AlarmState) -> String {
+    let unrecovered = state.unrecovered_paths();
     let times = TimeFormat::new(history).with_zone();
     let count = history.wrong_incidents().count();
     let wrong = counted(count, "incident");
@@ -123,6 +127,9 @@ fn verdict(history: &History) -> String {
         ),
         (Recency::Live, 1..) => format!("WRONG NOW: {wrong}"),
         (Recency::Past, 1..) => format!("wrong at the end of this period: {wrong}"),
+        (Recency::Live | Recency::Past, 0) if !unrecovered.is_empty() => {
+            format!("no alarm, but not yet recovered: {}", place(&unrecovered))
+        }
         _ => sentences::verdict(history).unwrap_or_default(),
     }
 }

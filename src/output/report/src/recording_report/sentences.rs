@@ -49,7 +49,7 @@ pub(super) fn no_incidents(history: &History) -> Option<String> {
         return None;
     }
 
-    Some(match most_samples(history) {
+    Some(match history.most_samples {
         _ if !history.is_measured => {
             "This trace lists changes rather than periodic measurements, so it has no incidents."
                 .to_owned()
@@ -68,8 +68,13 @@ pub(super) fn no_incidents(history: &History) -> Option<String> {
 pub(super) fn verdict(history: &History) -> Option<String> {
     let count = history.wrong_incidents().count();
     let wrong = counted(count, "incident");
+    let open = open_incidents(history);
     let verdict = match (history.recency, count) {
-        (Recency::Live, 0) if most_samples(history) < MIN_SAMPLES => {
+        (Recency::Live, 0) if let Some(open) = &open => format!("no alarm, but not over: {open}"),
+        (Recency::Past, 0) if let Some(open) = &open => {
+            format!("no alarm at the end of this period, but not over: {open}")
+        }
+        (Recency::Live, 0) if history.most_samples < MIN_SAMPLES => {
             "OK so far: no outage or loss now; too few samples to judge the delays".to_owned()
         }
         (Recency::Live, 0) => "OK: nothing is wrong now".to_owned(),
@@ -93,17 +98,16 @@ pub(super) fn verdict(history: &History) -> Option<String> {
     history.is_measured.then_some(verdict)
 }
 
-/// Returns the highest number of measured samples that a path has.
-fn most_samples(history: &History) -> u64 {
-    let counts = history.paths.iter().map(measured_samples);
-    counts.max().unwrap_or(0)
-}
-
-fn measured_samples(path: &PathHistory) -> u64 {
-    path.buckets
-        .iter()
-        .map(|bucket| u64::from(bucket.measured))
-        .sum()
+/// Names the incidents that go on without being wrong, if there are any.
+fn open_incidents(history: &History) -> Option<String> {
+    let incidents = history.incidents.iter();
+    let mut open = incidents.filter(|incident| incident.state == IncidentState::Tolerated);
+    let first = open.next()?;
+    let text = format!("{}: {}", place(history, first), event(first, true));
+    Some(match open.count() {
+        0 => text,
+        others => format!("{text}, and {}", counted(others, "more incident")),
+    })
 }
 
 pub(super) fn path_name(history: &History, path: &PathHistory) -> String {

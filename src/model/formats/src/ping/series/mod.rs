@@ -46,7 +46,7 @@ pub type PingSeries = BTreeMap<String, Vec<PingSample>>;
 /// Returns `true` if the `head` of a file is output of `ping`, with or without times.
 pub fn is_ping_log(head: &str) -> bool {
     head.lines().any(|line| {
-        line.contains(" icmp_seq=") && !line.starts_with('#')
+        (line.contains(" icmp_seq=") || line.contains(": seq=")) && !line.starts_with('#')
             || header(line).is_some_and(|host| host.address.is_some())
     })
 }

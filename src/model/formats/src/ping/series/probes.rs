@@ -46,8 +46,8 @@ pub(super) fn recover(run: &Run, budget: &mut u64) -> Result<Vec<Probe>, TooMany
         budget,
     };
 
-    // A run counts from 1.
-    let earlier = (run.name.as_ref()).map_or(0, |_| first.sequence.saturating_sub(1));
+    let first_number = first_number(run);
+    let earlier = (run.name.as_ref()).map_or(0, |_| first.sequence.saturating_sub(first_number));
     let start = schedule.sent_at(first) - f64::from(earlier) * schedule.interval;
     schedule.add_lost(earlier.into(), start, schedule.interval)?;
     schedule.push(schedule.sent_at(first), first.outcome)?;
@@ -56,11 +56,20 @@ pub(super) fn recover(run: &Run, budget: &mut u64) -> Result<Vec<Probe>, TooMany
     }
 
     if let Some(sent) = run.sent {
-        let later = sent.saturating_sub(schedule.sequence.into()) % SEQUENCE_NUMBERS;
+        let counted = u64::from(schedule.sequence) + 1 - u64::from(first_number);
+        // A run whose start was rotated away does not show its first number.
+        let lost = sent.saturating_sub(run.received.unwrap_or(0));
+        let later = lost.min(sent.saturating_sub(counted) % SEQUENCE_NUMBERS);
         let start = schedule.last_time() + schedule.interval;
         schedule.add_lost(later, start, schedule.interval)?;
     }
     Ok(schedule.probes)
+}
+
+/// Returns the number of a run's first probe. iputils counts from 1; GNU, BSD and macOS from 0.
+fn first_number(run: &Run) -> u16 {
+    let mut first_marks = run.marks.iter().take(BASELINE);
+    u16::from(run.name.is_none() || first_marks.all(|mark| mark.sequence > 0))
 }
 
 /// Returns the usual number of seconds between two probes.

@@ -30,13 +30,13 @@ pub(super) struct Run {
     pub marks: Vec<Mark>,
     /// The number of probes according to the closing statistics.
     pub sent: Option<u64>,
+    pub received: Option<u64>,
     pub has_untimed_replies: bool,
 }
 
 /// Collects the runs in the lines of one or more logs, which may be given in any order.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct PingLogs {
-    parse_time: fn(&str) -> Option<Duration>,
     finished: Vec<Vec<Run>>,
     runs: Vec<Run>,
     /// The latest run of each address, as several programs may write to one log.
@@ -46,30 +46,23 @@ pub struct PingLogs {
 }
 
 impl PingLogs {
-    /// `parse_time` reads the text in the brackets at the start of a line.
-    pub fn new(parse_time: fn(&str) -> Option<Duration>) -> Self {
-        Self {
-            parse_time,
-            finished: Vec::new(),
-            runs: Vec::new(),
-            by_address: HashMap::new(),
-            current: None,
-            is_below_dashes: false,
-        }
-    }
-
     pub fn finish_log(&mut self) {
         self.finished.push(std::mem::take(&mut self.runs));
         self.by_address.clear();
         self.current = None;
     }
 
-    /// Adds a line of the current log. Returns `false` if it is invalid.
-    pub fn add_line(&mut self, line: &str) -> bool {
+    /// Adds a line of the current log. Returns `false` if it is invalid. `parse_time` reads the
+    /// text in the brackets at the start of the line.
+    pub fn add_line(
+        &mut self,
+        line: &str,
+        parse_time: impl FnOnce(&str) -> Option<Duration>,
+    ) -> bool {
         let stamped = line
             .strip_prefix('[')
             .and_then(|rest| rest.split_once(']'))
-            .and_then(|(time, rest)| Some(((self.parse_time)(time)?, rest)));
+            .and_then(|(time, rest)| Some((parse_time(time)?, rest)));
         let at = stamped.map(|(at, _)| at);
         let line = stamped.map_or(line, |(_, rest)| rest).trim();
         let is_below_dashes = std::mem::replace(&mut self.is_below_dashes, line.starts_with("--"));
@@ -78,8 +71,10 @@ impl PingLogs {
             self.start(Some(host.text), host.address);
         } else if let Some(sequence) = sequence(line) {
             return self.add_mark(at, sequence, line);
-        } else if let Some((sent, _)) = reply::transmitted(line, is_below_dashes) {
-            self.run_of(None).sent = Some(sent);
+        } else if let Some((sent, received)) = reply::transmitted(line, is_below_dashes) {
+            let run = self.run_of(None);
+            run.sent = Some(sent);
+            run.received = received;
         } else if let Some(name) = line.strip_prefix("--- ") {
             self.switch_to(name.split(' ').next());
         } else {
@@ -168,6 +163,7 @@ impl PingLogs {
                 Some(cut) if run.name.is_none() && cut.sent.is_none() => {
                     cut.marks.append(&mut run.marks);
                     cut.sent = run.sent;
+                    cut.received = run.received;
                 }
                 _ => runs.push(run),
             }

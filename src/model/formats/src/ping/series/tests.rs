@@ -21,12 +21,19 @@ fn statistics(sent: u64, received: u64) -> String {
     )
 }
 
+fn seconds(text: &str) -> Option<Duration> {
+    Duration::try_from_secs_f64(text.parse().ok()?).ok()
+}
+
 /// Returns the samples of `isp`, and the number of invalid lines.
 fn read(logs: &[&str]) -> (Vec<PingSample>, usize) {
-    let mut reader = PingLogs::new(|text| Duration::try_from_secs_f64(text.parse().ok()?).ok());
+    let mut reader = PingLogs::default();
     let mut invalid = 0;
     for log in logs {
-        invalid += log.lines().filter(|line| !reader.add_line(line)).count();
+        invalid += log
+            .lines()
+            .filter(|line| !reader.add_line(line, seconds))
+            .count();
         reader.finish_log();
     }
     let mut series = reader.into_series().unwrap();
@@ -93,16 +100,42 @@ fn each_run_from_cron_is_one_sample() {
 }
 
 #[test]
-fn two_lines_cannot_exhaust_the_memory() {
-    let mut reader = PingLogs::new(|text| Duration::try_from_secs_f64(text.parse().ok()?).ok());
-    for number in 1..40 {
-        reader.add_line(&reply(
-            START + f64::from(number),
-            number.try_into().unwrap(),
-            "9",
-        ));
+fn ping_that_counts_from_zero_has_its_true_loss() {
+    let runs: [&[u32]; 5] = [&[2, 3], &[0, 1, 2, 3], &[0, 1, 2], &[1, 2, 3], &[0, 3]];
+    let mut log = String::new();
+    for (round, numbers) in (0..).zip(runs) {
+        // The first two replies of the first run are in an older file.
+        let received = if round == 0 { 4 } else { numbers.len() };
+        if round > 0 {
+            log += HEADER;
+        }
+        for &number in numbers {
+            log += &reply(START + f64::from(300 * round + number), number.into(), "10");
+        }
+        log += &statistics(4, received as u64);
     }
-    reader.add_line(&reply(2.0 * START, 999, "9"));
+    let mut reader = PingLogs::default();
+    assert!(log.lines().all(|line| reader.add_line(line, seconds)));
+    let samples: Vec<PingSample> = reader
+        .into_series()
+        .unwrap()
+        .into_values()
+        .flatten()
+        .collect();
+
+    assert_eq!(losses(&samples), [0, 0, 0, 1, 1, 2]);
+}
+
+#[test]
+fn two_lines_cannot_exhaust_the_memory() {
+    let mut reader = PingLogs::default();
+    for number in 1..40 {
+        reader.add_line(
+            &reply(START + f64::from(number), number.try_into().unwrap(), "9"),
+            seconds,
+        );
+    }
+    reader.add_line(&reply(2.0 * START, 999, "9"), seconds);
     assert!(reader.into_series().is_err());
 }
 

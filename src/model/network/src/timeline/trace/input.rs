@@ -1,6 +1,5 @@
 //! [`TraceInput`]: the lines of a trace, for replays, scans and medians alike.
 
-use std::collections::BTreeSet;
 use std::io::{BufRead, Cursor, Seek};
 
 use super::bad_lines::BadLines;
@@ -42,12 +41,9 @@ pub(super) struct TraceSummary {
     pub(super) names: Vec<NodeName>,
     pub(super) base: Option<String>,
     pub(super) has_round_trips: bool,
-    pub(super) has_times_without_zone: bool,
     pub(super) notes: Vec<String>,
     /// These alone cover only the selected lines.
     pub(super) gap_notes: Vec<String>,
-    /// The lines with an empty cell for a rate.
-    pub(super) empty_rates: BTreeSet<u64>,
     pub(super) bad_lines: BadLines,
 }
 
@@ -58,10 +54,8 @@ impl TraceSummary {
             notes: reader.remarks(header),
             gap_notes: reader.gap_notes(header),
             has_round_trips: reader.has_round_trips,
-            has_times_without_zone: reader.has_times_without_zone,
             names: reader.name_index.into_names(),
             base: reader.base,
-            empty_rates: reader.empty_rates,
         }
     }
 }

@@ -7,19 +7,19 @@ mod recorded;
 pub(super) use recorded::SampleSpread;
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::f64::consts::FRAC_1_SQRT_2;
 use std::iter::Peekable;
 use std::slice::Iter;
 
-use super::super::timestamp::Timestamp;
+use super::super::timestamp::{LogClock, Timestamp};
 use super::super::trace_error::{TraceError, TraceErrorKind};
 use super::header::{
     FIELDS, TraceHeader, gives_time_unit, header_error, parse_header, round_trip_note, title_unit,
 };
 use super::impairment_columns::ImpairmentColumns;
 use super::link_columns::{CellError, LinkColumns};
-use super::path_values::is_gap;
+use super::path_values::{is_gap, keeps_rate};
 use super::{LinkTraceLine, NodeEntry, PathLine, PathValues, TraceLine, TraceOptions, TraceTarget};
 use crate::intended::{LinkState, PathRule, RateOrNone};
 use longhaul_core::outage_cause::OutageCause;
@@ -49,7 +49,6 @@ pub(super) struct ParsedLine {
 }
 
 /// Parser state for a trace file.
-#[expect(clippy::struct_excessive_bools)] // The properties are independent of each other.
 pub(super) struct TraceReader<'s> {
     sheet: &'s Sheet<'s>,
     /// The path or link of all lines, if they name none.
@@ -80,14 +79,12 @@ pub(super) struct TraceReader<'s> {
     /// The cause of an outage that a comment states for the next line.
     cause: Option<OutageCause>,
     pub(super) has_round_trips: bool,
-    pub(super) has_times_without_zone: bool,
+    clock: LogClock,
     is_jitter_deviation: bool,
     /// The first line and the number of the missing samples, by column.
     gaps: BTreeMap<usize, (u64, usize)>,
     /// The column and line of each missing sample that is not yet known to be selected.
     pending_gaps: Vec<(usize, u64)>,
-    /// The lines with an empty cell for a rate.
-    pub(super) empty_rates: BTreeSet<u64>,
     pub(super) name_index: NodeNameIndex,
 }
 
@@ -133,12 +130,11 @@ impl<'s> TraceReader<'s> {
             latest_time: None,
             cause: None,
             has_round_trips: round_trips.is_some() || rtt.is_some(),
-            has_times_without_zone: false,
+            clock: LogClock::new(options.selection.zone.clone()),
             is_jitter_deviation: jitter
                 .is_some_and(|text| !text.contains("jitter") && !text.contains("varia")),
             gaps: BTreeMap::new(),
             pending_gaps: Vec::new(),
-            empty_rates: BTreeSet::new(),
             name_index: NodeNameIndex::default(),
         };
         reader.apply_notes_before(header.line)?;
@@ -449,10 +445,11 @@ impl<'s> TraceReader<'s> {
             jitter =
                 jitter.and_then(|span| Span::from_millis_f64(span.as_millis_f64() * FRAC_1_SQRT_2));
         }
-        let [has_jitter, has_loss, has_rate] = [Jitter, Loss, Rate].map(|meaning| {
+        let [has_jitter, has_loss] = [Jitter, Loss].map(|meaning| {
             self.index(meaning)
                 .is_some_and(|index| is_sample(row.get(index)))
         });
+        let has_rate = !keeps_rate(self.text(row, Rate));
         Ok(PathValues {
             delay: delay.map(|span| units::Delay::from_nanos(span.as_nanos())),
             jitter: has_jitter.then(|| jitter.unwrap_or_default()),

@@ -8,6 +8,7 @@ use super::input::{TraceInput, TraceOptions, TraceSummary};
 use super::ping_logs::PingLogReader;
 use super::recording::Recording;
 use super::{TraceSample, TraceScan, TraceSelection, TraceTarget};
+use crate::timeline::timestamp::LogClock;
 use crate::timeline::trace_error::{TraceError, TraceErrorKind};
 use longhaul_core::limited_reader::MAX_FILE_BYTES;
 use longhaul_core::sanitize::shown_path;
@@ -57,6 +58,8 @@ pub struct LogScan {
     /// The delays are halves of round trips, and the losses are those of whole ones.
     pub has_round_trips: bool,
     pub skipped: Option<SkippedLines>,
+    /// The error of each rotated file that is left out.
+    pub unreadable: Vec<LogError>,
 }
 
 /// The content of a file that is not empty.
@@ -66,9 +69,65 @@ enum Content {
     Table(String),
 }
 
-/// Passes the selected samples in `files` to `each`. The files are of one kind, in any order.
+/// The files that have been read, which are of one kind.
+#[derive(Default)]
+struct Logs {
+    recordings: Vec<(String, Recording<'static>)>,
+    pings: PingLogReader,
+    tables: Vec<(String, String)>,
+}
+
+impl Logs {
+    fn first_file(&self) -> Option<&String> {
+        let recording = self.recordings.first().map(|(name, _)| name);
+        let table = self.tables.first().map(|(name, _)| name);
+        recording.or(table).or(self.pings.first_file())
+    }
+
+    fn fits(&self, content: &Content) -> bool {
+        match content {
+            Content::Recording(_) => !self.recordings.is_empty(),
+            Content::Pings(_) => self.pings.first_file().is_some(),
+            Content::Table(text) => {
+                (self.tables.first()).is_some_and(|(_, first)| header(first) == header(text))
+            }
+        }
+    }
+
+    fn add(&mut self, path: &Path, selection: &TraceSelection) -> Result<(), LogError> {
+        let Some(content) = read(path)? else {
+            return Ok(());
+        };
+        let file = shown(path);
+        if let Some(other) = self.first_file()
+            && !self.fits(&content)
+        {
+            let other = other.clone();
+            return Err(LogError::Mixed { file, other });
+        }
+
+        match content {
+            Content::Recording(recording) => self.recordings.push((file, recording)),
+            Content::Table(text) => self.tables.push((file, text)),
+            Content::Pings(log) => {
+                let clock = LogClock::new(selection.zone.clone());
+                self.pings.read(&file, log, clock)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn header(table: &str) -> Option<&str> {
+    let mut rows = table.lines().filter(|line| !line.starts_with('#'));
+    rows.next().map(str::trim)
+}
+
+/// Passes the selected samples in `files` to `each`. The files are of one kind, in any order. Those
+/// that are also in `rotated` are left out if they cannot be read.
 pub fn scan_logs(
     files: &[PathBuf],
+    rotated: &[PathBuf],
     selection: TraceSelection,
     each: &mut dyn FnMut(TraceSample),
 ) -> Result<LogScan, LogError> {
@@ -81,57 +140,40 @@ pub fn scan_logs(
         ..TraceOptions::default()
     };
 
-    let mut recordings = Vec::new();
-    let mut pings = PingLogReader::default();
-    let mut tables = Vec::new();
-    for file in files {
-        match read(file)? {
-            None => {}
-            Some(Content::Recording(recording)) => recordings.push((shown(file), recording)),
-            Some(Content::Pings(log)) => pings.read(&shown(file), log)?,
-            Some(Content::Table(text)) => tables.push((shown(file), text)),
-        }
+    let mut logs = Logs::default();
+    for file in files.iter().filter(|file| !rotated.contains(file)) {
+        logs.add(file, &options.selection)?;
+    }
+    let mut unreadable = Vec::new();
+    for file in rotated {
+        unreadable.extend(logs.add(file, &options.selection).err());
     }
 
-    let first_of_each = [
-        recordings.first().map(|(name, _)| name),
-        pings.first_file(),
-        tables.first().map(|(name, _)| name),
-    ];
-    match first_of_each {
-        [None, None, None] => Err(LogError::Empty(name.clone())),
-        [Some(_), None, None] => {
-            let recording = match <[_; 1]>::try_from(recordings) {
-                Ok([(_, only)]) if files.len() == 1 => only,
-                Ok(one) => Recording::join(one),
-                Err(several) => Recording::join(several),
-            };
-            let scanned = TraceInput::Recording(recording).scan_with_summary(&options, each)?;
-            Ok(LogScan::new(scanned))
-        }
-        [None, Some(_), None] => pings.scan(&options, each),
-        [None, None, Some(_)] => scan_tables(tables, &options, each),
-        [Some(other), Some(file), _]
-        | [Some(other), _, Some(file)]
-        | [_, Some(other), Some(file)] => Err(LogError::Mixed {
-            file: file.clone(),
-            other: other.clone(),
-        }),
-    }
+    let scan = if logs.first_file().is_none() {
+        let first = unreadable.into_iter().next();
+        return Err(first.unwrap_or_else(|| LogError::Empty(name.clone())));
+    } else if !logs.tables.is_empty() {
+        scan_tables(logs.tables, &options, each)?
+    } else if logs.recordings.is_empty() {
+        logs.pings.scan(&options, each)?
+    } else {
+        let recording = match <[_; 1]>::try_from(logs.recordings) {
+            Ok([(_, only)]) if files.len() == 1 => only,
+            Ok(one) => Recording::join(one),
+            Err(several) => Recording::join(several),
+        };
+        LogScan::new(TraceInput::Recording(recording).scan_with_summary(&options, each)?)
+    };
+    Ok(LogScan { unreadable, ..scan })
 }
 
 impl LogScan {
-    pub(super) fn new((mut trace, summary): (TraceScan, TraceSummary)) -> Self {
-        if summary.has_times_without_zone {
-            let note = "times without a zone are read as UTC; if they are local, add offsets such \
-                        as +01:00";
-            trace.notes.push(note.to_owned());
-        }
-
+    pub(super) fn new((trace, summary): (TraceScan, TraceSummary)) -> Self {
         Self {
             trace,
             has_round_trips: summary.has_round_trips,
             skipped: summary.bad_lines.into_skipped(),
+            unreadable: Vec::new(),
         }
     }
 }
@@ -238,20 +280,10 @@ fn scan_tables(
     options: &TraceOptions<'_>,
     each: &mut dyn FnMut(TraceSample),
 ) -> Result<LogScan, LogError> {
-    let header = |text: &str| {
-        let mut rows = text.lines().filter(|line| !line.starts_with('#'));
-        rows.next().map(|row| row.trim().to_owned())
-    };
     let mut text = String::new();
     let mut lines = 0;
     let mut starts: Vec<(u64, String)> = Vec::new();
     for (file, mut part) in tables {
-        if let Some((_, other)) = starts.first()
-            && header(&part) != header(&text)
-        {
-            let other = other.clone();
-            return Err(LogError::Mixed { file, other });
-        }
         if !part.ends_with(['\n', '\r']) {
             part.push('\n');
         }

@@ -9,7 +9,7 @@ use super::bad_lines::SkippedLines;
 use super::input::{TraceInput, TraceOptions};
 use super::log_files::{DEFAULT_ENDS, LogError, LogScan, selected_ends};
 use super::recording::FULL_HEADER;
-use crate::timeline::timestamp::Timestamp;
+use crate::timeline::timestamp::{LogClock, Timestamp};
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::text_decoding::decode_at;
 use longhaul_formats::{PingLogs, PingSample};
@@ -17,24 +17,15 @@ use longhaul_formats::{PingLogs, PingSample};
 /// Length from which the rest of a line is ignored.
 const MAX_LINE_BYTES: u64 = 4_096;
 
+#[derive(Default)]
 pub(super) struct PingLogReader {
     logs: PingLogs,
     first_file: Option<String>,
     skipped: Option<SkippedLines>,
 }
 
-impl Default for PingLogReader {
-    fn default() -> Self {
-        Self {
-            logs: PingLogs::new(parse_date),
-            first_file: None,
-            skipped: None,
-        }
-    }
-}
-
-fn parse_date(text: &str) -> Option<Duration> {
-    match Timestamp::parse(text, None).ok()? {
+fn parse_date(clock: &mut LogClock, text: &str) -> Option<Duration> {
+    match clock.parse(text, None).ok()? {
         Timestamp::Clock(nanos) => Some(Duration::from_nanos_u128(nanos)),
         Timestamp::Since(_) => None,
     }
@@ -45,10 +36,26 @@ impl PingLogReader {
         self.first_file.as_ref()
     }
 
-    pub(super) fn read(&mut self, file: &str, mut log: impl BufRead) -> Result<(), LogError> {
-        let failed = |error| LogError::Damaged(file.to_owned(), error);
+    /// Adds a log. After an error, the lines before it are kept.
+    pub(super) fn read(
+        &mut self,
+        file: &str,
+        log: impl BufRead,
+        clock: LogClock,
+    ) -> Result<(), LogError> {
         self.first_file.get_or_insert_with(|| file.to_owned());
+        let outcome = self.read_lines(file, log, clock);
+        self.logs.finish_log();
+        outcome
+    }
 
+    fn read_lines(
+        &mut self,
+        file: &str,
+        mut log: impl BufRead,
+        mut clock: LogClock,
+    ) -> Result<(), LogError> {
+        let failed = |error| LogError::Damaged(file.to_owned(), error);
         let mut bytes = Vec::new();
         for number in 1..u64::MAX {
             bytes.clear();
@@ -70,7 +77,10 @@ impl PingLogReader {
                 Err(_) if is_cut => "?".into(),
                 Err(error) => return Err(LogError::Text(file.to_owned(), error)),
             };
-            if !self.logs.add_line(&text) || whole.len() < bytes.len() {
+            let is_valid = self
+                .logs
+                .add_line(&text, |time| parse_date(&mut clock, time));
+            if !is_valid || whole.len() < bytes.len() {
                 let skipped = self.skipped.get_or_insert_with(|| SkippedLines {
                     count: 0,
                     first: format!("{file}:{number}: `{}`", excerpt(text.trim())),
@@ -78,7 +88,6 @@ impl PingLogReader {
                 skipped.count += 1;
             }
         }
-        self.logs.finish_log();
         Ok(())
     }
 
@@ -110,7 +119,7 @@ impl PingLogReader {
         Ok(LogScan {
             has_round_trips: true,
             skipped: self.skipped.or(scan.skipped),
-            trace: scan.trace,
+            ..scan
         })
     }
 }

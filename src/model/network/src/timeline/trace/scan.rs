@@ -40,10 +40,12 @@ pub struct TraceScan {
     pub has_dates: bool,
     /// True for samples at intervals, and false for values that hold until the next line.
     pub is_measured: bool,
-    /// The window, if one is given, clipped to the first and last time of the whole file. It is on
-    /// the clock of [`TraceSample::at`].
+    /// The window, if one is given, with its lookback, and clipped to the first and last time of the
+    /// whole file. It is on the clock of [`TraceSample::at`].
     pub covered: Option<Range<Duration>>,
-    /// The times of the nearest lines before and after the window, by `from` and `to`.
+    /// The start of the window, if the samples of a lookback precede it.
+    pub since: Option<Duration>,
+    /// The times of the nearest lines before and after that, by `from` and `to`.
     pub times_outside: BTreeMap<(usize, usize), Vec<Duration>>,
     /// The current time, if the trace has dates and the window is not over.
     pub now: Option<Duration>,
@@ -107,8 +109,8 @@ struct TimesOutside(BTreeMap<[NodeIndex; 2], [Vec<u128>; 2]>);
 
 impl TimesOutside {
     fn add(&mut self, ends: [NodeIndex; 2], time: u128, selector: &Selector<'_>) {
-        let (side, edge) = match (selector.since, selector.until) {
-            (Some(since), _) if time < since => (0, since),
+        let (side, edge) = match (selector.lookback_start(), selector.until) {
+            (Some(start), _) if time < start => (0, start),
             (_, Some(until)) if time >= until => (1, until),
             _ => return,
         };
@@ -158,11 +160,15 @@ impl TraceInput<'_> {
         let mut set_at_start = BTreeSet::new();
         let mut has_other_lines = false;
         let mut summary = self.read(options, &mut |parsed| {
-            if !selector.accepts(&parsed)? {
-                if matches!(parsed.line, TraceLine::Path(_)) {
-                    outside.add(parsed.ends, parsed.when.nanos(), &selector);
+            let is_selected = selector.accepts(&parsed)?;
+            if !is_selected {
+                if !matches!(parsed.line, TraceLine::Path(_)) {
+                    return Ok(false);
                 }
-                return Ok(false);
+                if !selector.is_in_lookback(&parsed) {
+                    outside.add(parsed.ends, parsed.when.nanos(), &selector);
+                    return Ok(false);
+                }
             }
             let TraceLine::Path(line) = &parsed.line else {
                 has_other_lines = true;
@@ -176,7 +182,7 @@ impl TraceInput<'_> {
                 cause: parsed.cause,
                 ..nodes.sample(time, parsed.ends, line, parsed.spread)
             });
-            Ok(true)
+            Ok(is_selected)
         })?;
         selector.finish(&mut summary)?;
         let is_measured = selector.is_measured(&summary);
@@ -204,8 +210,11 @@ impl TraceInput<'_> {
             has_dates: selector.has_dates,
             is_measured,
             covered: selector
-                .covered()
+                .covered(selector.lookback_start())
                 .map(|part| to_duration(part.start)..to_duration(part.end)),
+            since: (selector.since)
+                .filter(|_| !options.selection.lookback.is_zero())
+                .map(to_duration),
             notes: std::mem::take(&mut summary.notes),
         };
         Ok((scan, summary))

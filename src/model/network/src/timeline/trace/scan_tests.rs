@@ -7,7 +7,6 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
-use super::log_files::LogScan;
 use super::{TimeBound, TraceInput, TraceOptions, TraceSample, TraceScan};
 use longhaul_core::units::{Delay, write_moment};
 
@@ -301,21 +300,23 @@ fn compact_dates_are_not_read_as_seconds() {
 }
 
 #[test]
-fn log_notes_times_without_a_zone() {
-    for (time, has_note) in [
-        ("2026-11-17 14:00:00", true),
-        ("2026-11-17T14:00", true),
-        ("2026-11-17T14:00:00Z", false),
-        ("2026-11-17 14:00 UTC", false),
-        ("2026-11-17 14:00-00:00", false),
-        ("2026-11-17", false),
-        ("1794924000.125", false),
+fn dates_without_a_zone_are_in_that_of_the_selection() {
+    let mut options = options("");
+    options.selection.zone = Some(jiff::tz::TimeZone::fixed(jiff::tz::offset(2)));
+    for time in [
+        "2026-11-17 00:00:00",
+        "2026-11-17T00:00",
+        "2026-11-17",
+        "2026-11-16T22:00:00Z",
+        "2026-11-16 22:00 UTC",
+        "2026-11-16 22:00-00:00",
+        "1794866400.000",
     ] {
         let text = format!("{SHORT}{time},a,b,4.000,0%\n");
         for input in [TraceInput::from_text(&text), TraceInput::Table(&text)] {
-            let scanned = input.scan_with_summary(&options(""), &mut |_| {}).unwrap();
-            let notes = LogScan::new(scanned).trace.notes.concat();
-            assert_eq!(notes.contains("read as UTC"), has_note, "{time}: {notes}");
+            let mut times = Vec::new();
+            let scanned = input.scan(&options, &mut |sample| times.push(sample.at.as_secs()));
+            assert_eq!(times, [1_794_866_400], "{time}: {scanned:?}");
         }
     }
 }

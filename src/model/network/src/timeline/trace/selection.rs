@@ -4,6 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use jiff::tz::TimeZone;
+
 use crate::timeline::timestamp::Timestamp;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::topology::{NameError, NodeName, lookup};
@@ -71,6 +73,10 @@ pub struct TraceSelection {
     pub paths: Vec<PathFilter>,
     /// The current time, since the Unix epoch.
     pub now: Duration,
+    /// The zone of the trace's dates that have none. The default is UTC.
+    pub zone: Option<TimeZone>,
+    /// The time before `since` whose samples a scan also passes on, for comparison.
+    pub lookback: Duration,
 }
 
 impl TraceSelection {

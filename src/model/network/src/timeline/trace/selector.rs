@@ -114,6 +114,20 @@ impl<'a> Selector<'a> {
         Ok(!is_late)
     }
 
+    /// Returns the start of the lookback before the window.
+    pub(super) fn lookback_start(&self) -> Option<u128> {
+        let lookback = self.options.selection.lookback.as_nanos();
+        Some(self.since?.saturating_sub(lookback))
+    }
+
+    /// Returns `true` for a line of a selected path that lies in the lookback.
+    pub(super) fn is_in_lookback(&self, parsed: &ParsedLine) -> bool {
+        let time = parsed.when.nanos();
+        self.earlier.contains_key(&parsed.ends)
+            && (self.lookback_start().zip(self.since))
+                .is_some_and(|(start, since)| (start..since).contains(&time))
+    }
+
     /// Resolves the window at the first line, and fails if a later one has another kind of time.
     fn check_clock(&mut self, parsed: &ParsedLine) -> Result<(), TraceError> {
         let is_clock = parsed.when.is_clock();
@@ -157,9 +171,9 @@ impl<'a> Selector<'a> {
         self.has_probes || self.has_dates && summary.base.is_none()
     }
 
-    /// Returns the part of the window that the file covers, if there is a window.
-    pub(super) fn covered(&self) -> Option<Range<u128>> {
-        let start = self.since.unwrap_or(0).max(self.earliest);
+    /// Returns the part of the window from `start` on that the file covers, if there is a window.
+    pub(super) fn covered(&self, start: Option<u128>) -> Option<Range<u128>> {
+        let start = start.unwrap_or(0).max(self.earliest);
         let end = self.until.unwrap_or(u128::MAX).min(self.latest);
         self.options.selection.has_window().then_some(start..end)
     }
@@ -191,7 +205,10 @@ impl<'a> Selector<'a> {
     }
 
     fn nothing_selected(&self) -> TraceError {
-        if self.covered().is_some_and(|covered| !covered.is_empty()) {
+        if self
+            .covered(self.since)
+            .is_some_and(|covered| !covered.is_empty())
+        {
             let mut period = self.window();
             if !self.options.selection.paths.is_empty() {
                 period.push_str(" on the selected paths");

@@ -192,6 +192,18 @@ impl AlarmState {
             .collect()
     }
 
+    /// Returns the paths whose samples have not yet shown the end of a reported incident.
+    pub(crate) fn unrecovered_paths(&self) -> Vec<[String; 2]> {
+        let mut paths = Vec::new();
+        for (from, receivers) in &self.paths {
+            let open = receivers
+                .iter()
+                .filter(|(_, alarms)| !alarms.open.is_empty());
+            paths.extend(open.map(|(to, _)| [from.clone(), to.clone()]));
+        }
+        paths
+    }
+
     fn alarms(&self, [from, to]: [&str; 2]) -> Option<&PathAlarms> {
         self.paths.get(from)?.get(to)
     }

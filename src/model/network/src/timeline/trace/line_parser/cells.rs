@@ -2,7 +2,7 @@
 
 use super::TraceReader;
 use crate::timeline::TimeOffsetError;
-use crate::timeline::timestamp::{Timestamp, lacks_zone};
+use crate::timeline::timestamp::Timestamp;
 use crate::timeline::trace::path_values::is_zero;
 use crate::timeline::trace_error::TraceErrorKind;
 use longhaul_core::units::{DeclaredUnit, DelayUnit, Span, scaled_decimal};
@@ -14,7 +14,12 @@ impl TraceReader<'_> {
     pub(super) fn when(&mut self, row: &Row) -> Result<Timestamp, TraceErrorKind> {
         let (text, unit) = self.cell(row, ColumnMeaning::Time)?.unwrap_or_default();
         let scale = unit.and_then(DeclaredUnit::time).map(DelayUnit::nanos);
-        let when = match Timestamp::parse(&text, scale) {
+        // A trace with a start has only offsets, which must be the same on every machine.
+        let parsed = match self.start {
+            Some(_) => Timestamp::parse(&text, scale),
+            None => self.clock.parse(&text, scale),
+        };
+        let when = match parsed {
             Ok(when) => when,
             Err(error)
                 if text.contains([':', '/']) || matches!(error, TimeOffsetError::TooLate(_)) =>
@@ -25,7 +30,6 @@ impl TraceReader<'_> {
         };
 
         let Some((start, from)) = &self.start else {
-            self.has_times_without_zone |= lacks_zone(&text);
             return Ok(when);
         };
         match when.nanos().checked_sub(from.nanos()) {

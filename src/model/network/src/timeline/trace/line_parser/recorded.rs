@@ -1,7 +1,7 @@
 //! Parses the columns that only recordings have, and takes a shortcut for their usual lines.
 
 use super::{ParsedLine, TraceReader};
-use crate::timeline::timestamp::{Timestamp, lacks_zone};
+use crate::timeline::timestamp::Timestamp;
 use crate::timeline::trace::{PathLine, PathValues, TraceLine};
 use longhaul_core::outage_cause::OutageCause;
 use longhaul_core::units::{Delay, DelayUnit, Probability, Span, scaled_decimal};
@@ -143,8 +143,7 @@ impl TraceReader<'_> {
             return Some(*when);
         }
         let plain = self.numbers.plain(cell).ok().flatten()?;
-        let when = Timestamp::parse(&plain, None).ok()?;
-        self.has_times_without_zone |= lacks_zone(&plain);
+        let when = self.clock.parse(&plain, None).ok()?;
         self.latest_time = Some((cell.to_owned(), when));
         Some(when)
     }
