@@ -70,7 +70,7 @@ pub(super) fn run(args: &ClaimsArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         let run = run.display();
         output::print(
             out,
-            [Message::note(format!(
+            [Message::warning(format!(
                 "no plan next to {} matches {run}: the plan was edited or overridden, or the \
              run is incomplete; run the plan again",
                 file.display()

@@ -13,7 +13,7 @@ use super::output_formatting::{self, json_instead};
 use super::overwrite_protection::write_picture;
 use longhaul_console::output;
 use longhaul_core::formats;
-use longhaul_core::message::Message;
+use longhaul_core::message::{Message, Role};
 use longhaul_core::sanitize::OneLine;
 use longhaul_experiment::report::run_comparison::{
     ChangeVerdict, MetricComparison, RegressionTolerance, RunComparison, compare,
@@ -131,7 +131,10 @@ fn findings(comparison: &RunComparison, shows_all: bool) -> Vec<Message> {
             table(&rows)
         )));
     }
-    messages.extend(comparison.notes.iter().map(Message::note));
+    messages.extend(comparison.notes.iter().map(|note| match note.role {
+        Role::Warning => Message::warning(note),
+        _ => Message::note(note),
+    }));
 
     if let Some(names) = first_names(rows.iter().copied().filter(|row| row.is_suspect())) {
         messages.push(Message::warning(format!("the mean of {names} is beyond --tolerance, without a verdict; repeat both runs with more --repetitions")));

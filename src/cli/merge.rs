@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 
+use super::report::require_invariants;
 use longhaul_console::output;
 use longhaul_core::message::Message;
 use longhaul_core::shell_quoting::quoted;
@@ -25,7 +26,7 @@ Examples:
 
 The input runs are not modified. They must all have the same plan, seed, --set values, input files,
 environment, kernel, backend, TCP settings and programs.
-Exit code: 0 the run is complete, 1 trials are missing or failed, 2 the runs are incompatible.")]
+Exit code: 0 the run is complete, 1 trials are missing or failed, or an invariant is violated, 2 the runs are incompatible.")]
 pub(super) struct MergeArgs {
     /// Run directories to merge
     #[arg(required = true, value_name = "DIR")]
@@ -56,7 +57,7 @@ pub(super) fn run(args: &MergeArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     )?;
     output::print(out, answer)?;
     if summary.missing.is_empty() {
-        return Ok(ExitCode::SUCCESS);
+        return require_invariants(&args.output, ExitCode::SUCCESS, out);
     }
     let left = trials_left(&summary, &args.output)?;
     if left > 0 {
@@ -68,7 +69,7 @@ pub(super) fn run(args: &MergeArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
             resume_command(&args.output)
         )?;
     }
-    Ok(ExitCode::from(1))
+    require_invariants(&args.output, ExitCode::from(1), out)
 }
 
 /// Returns the number of missing trials. A violation is a result, as is any failure in virtual
@@ -90,7 +91,7 @@ pub(super) fn report(
     out: &mut dyn Write,
 ) -> anyhow::Result<Vec<Message>> {
     let (directory, description) = RunDirectory::existing(run)?;
-    output::print(out, summary.notes.iter().map(Message::note))?;
+    output::print(out, summary.notes.iter().map(Message::warning))?;
     super::report::conclude(&directory, &description, run, PageFormat::default(), out)
 }
 

@@ -132,9 +132,7 @@ pub(super) fn run(args: &PlanArgs, out: &mut dyn Write) -> anyhow::Result<ExitCo
 fn check(args: &CheckArgs, out: &mut dyn Write) -> anyhow::Result<()> {
     for path in &args.plans {
         let plan = load(path, &args.settings)?;
-        for warning in plan.warnings() {
-            super::unused_inputs::warn(warning);
-        }
+        output::eprint(as_warnings(plan.warnings()));
         InputDigests::check_files(&plan).with_context(|| shown_path(path))?;
         let trials: Vec<Trial> = plan.trials().collect();
         output::print(out, overview(&plan, &trials))?;
@@ -183,7 +181,18 @@ pub(super) fn load(path: &Path, settings: &PlanOverrideArgs) -> anyhow::Result<P
     if kept.is_some() {
         plan.folder = PlanFileCopies::folder(folder);
     }
-    Ok(plan)
+    if path.ends_with("plan.yaml") && folder.join("plan.json").is_file() {
+        output::eprint(as_warnings(plan.refusals()));
+        return Ok(plan);
+    }
+    accept_as_new(plan).with_context(|| shown_path(path))
+}
+
+fn accept_as_new(plan: Plan) -> anyhow::Result<Plan> {
+    match plan.refusals().first() {
+        Some(reason) => anyhow::bail!("{}", OneLine(reason)),
+        None => Ok(plan),
+    }
 }
 
 /// Loads a built-in plan without writing its files.
@@ -196,7 +205,7 @@ pub(super) fn load_example(
         Some(text) => Ok(text.as_bytes().to_vec()),
         None => read_plan_input(file),
     });
-    print_errors(loaded)
+    accept_as_new(print_errors(loaded)?)
 }
 
 /// Prints all errors but the last, which is returned for the caller to print.
@@ -312,7 +321,7 @@ pub(super) fn overview(plan: &Plan, trials: &[Trial]) -> Vec<Message> {
     let lines = text.lines().map(Message::result);
     lines
         .chain(as_notes(plan.notes()))
-        .chain(as_notes(plan.undecidable_claims()))
+        .chain(as_warnings(plan.undecidable_claims()))
         .collect()
 }
 
@@ -320,4 +329,8 @@ pub(super) fn as_notes(remarks: Vec<String>) -> impl Iterator<Item = Message> {
     remarks
         .into_iter()
         .map(|remark| Message::note(OneLine(remark)))
+}
+
+pub(super) fn as_warnings(warnings: Vec<String>) -> impl Iterator<Item = Message> {
+    warnings.into_iter().map(OneLine).map(Message::warning)
 }

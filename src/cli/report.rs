@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use anyhow::bail;
 use clap::Args;
 
+use super::exit_codes::yes_or_no;
 use super::recording_report::{self, RecordingReportArgs, has_extension};
 use super::unused_inputs;
 use longhaul_console::output;
@@ -152,6 +153,27 @@ pub(super) fn conclude(
     let written = print_and_write(&report, folder, format, true, out)?;
     output::print(out, [Message::pointer(written)])?;
     Ok(report.answer())
+}
+
+/// Names the invariants that the run in `folder` violates. Returns `code`, or 1 in place of 0 if
+/// there are any.
+pub(super) fn require_invariants(
+    folder: &Path,
+    code: ExitCode,
+    out: &mut dyn Write,
+) -> anyhow::Result<ExitCode> {
+    let (directory, description) = RunDirectory::existing(folder)?;
+    let violated = report::violated_invariants(&directory, &description)?;
+    let lines = violated
+        .iter()
+        .map(|text| Message::failure(format!("FAIL: {text}")));
+    output::print(out, lines)?;
+
+    Ok(if code == ExitCode::SUCCESS {
+        yes_or_no(violated.is_empty())
+    } else {
+        code
+    })
 }
 
 /// Prints the summary and writes the files. Returns a line that names them.

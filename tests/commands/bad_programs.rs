@@ -108,7 +108,7 @@ fn rejects_bad_metrics_and_events() {
         ("from: put.csv", "from: /tmp/put.csv",
          "plan.yaml:15:37: `from` … {results}, relative to that folder"),
         ("start: db, on: a", "start: db, on: b", "plan.yaml:18:18: cannot start db on b: the `start` section does not run it there"),
-        ("start: db, on: a", "stop: db", "plan.yaml:18:18: cannot stop db on a: it is killed at that time"),
+        ("start: db, on: a", "pause: db", "plan.yaml:18:18: cannot stop db on a: it is killed at that time"),
         ("{start: db, on: a}", "{start: db, user: a}", "plan.yaml:18:18: `shell`, `env` and `user` apply only to events with `run`"),
         ("{start: db, on: a}", "{link: {between: [a, b]}, on: a}",
          "plan.yaml:18:18: a link event names its nodes in `from`, `to` or `between`; remove `on`"),

@@ -23,6 +23,7 @@ strategies: [{policy: stay}]
 rescheduling:
   application: traces.jsonl.gz
   nodes: {cpu: 4000, memory: 8192}
+  pinned: {redis: a}
   duration: 60s
   load: {rate: 100/s}
   trigger: {every: 5s, window: 5s, target: 1s, coolDown: 5s}
@@ -154,5 +155,13 @@ fn place_reads_traces_and_keeps_their_stores() {
         expect_exit(folder, &format!("place -t {application} {options}"), 0);
         let placed = fs::read_to_string(folder.join("placed.yaml")).unwrap();
         assert_eq!(placed.matches(r#": "b""#).count(), 6, "{placed}");
+        // The placement may have been edited, and a store needs its node.
+        expect_exit(folder, &format!("place -t {application} {options}"), 2);
+        expect_exit(
+            folder,
+            &format!("place -t {application} -m far.csv -N nodes.yaml"),
+            2,
+        );
+        fs::remove_file(folder.join("placed.yaml")).unwrap();
     }
 }

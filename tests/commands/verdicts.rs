@@ -118,7 +118,7 @@ claims:
             "? unclear: A",
             "? unclear: B",
             "✓ held: C",
-            "note: a: 1 of 8 trials failed",
+            "warning: a: 1 of 8 trials failed",
             "1.08 to 1.32 times",
         ],
     );
@@ -472,12 +472,13 @@ fn each_topology_is_judged() {
 
 #[test]
 fn invariant_needs_every_trial_and_names_violations() {
-    let run = Run::new(
+    let run = Run::planned(
         "claims:
   - {id: capped, says: capped, metric: p99, of: a, atMost: 20ms, invariant: true}
   - {id: speedy, says: speedy, metric: p99, of: a, below: b, invariant: true}
 ",
     );
+    run.longhaul("run plan.yaml --shard 1/1 --output run", 1);
     run.set(0, 0, "p99", &[20.0; 4]);
     run.set(0, 1, "p99", &[21.0, 21.0, 20.0, 90.0]);
     run.assert_claim(
@@ -503,6 +504,33 @@ fn invariant_needs_every_trial_and_names_violations() {
         &run.longhaul("plan check plan.yaml --set claims.0.assume=normal", 2),
         &["remove `assume` or `invariant`"],
     );
+}
+
+#[test]
+fn only_a_violated_invariant_fails_the_run() {
+    let run = Run::planned(
+        "claims: [{says: instant, metric: p99, of: a, atMost: 1ms, invariant: true}]\n",
+    );
+    for line in [
+        "run plan.yaml --output whole",
+        "run plan.yaml --output whole --resume",
+        "run plan.yaml --output decided --until-decided 8",
+        "run plan.yaml --output one --trial p0-t0-r0-s0",
+        "run plan.yaml --output first --shard 1/2",
+        "merge whole first --output merged",
+    ] {
+        let printed = run.longhaul(&format!("{line} --quiet"), 1);
+        assert_has(
+            &printed,
+            &["FAIL: the invariant “instant” is violated", "p0-t0-r"],
+        );
+    }
+
+    run.longhaul("report whole", 0);
+    run.longhaul("run plan.yaml --output other --only b", 0);
+    run.longhaul("run plan.yaml --output empty --shard 99/99", 0);
+    let line = "run plan.yaml --output mean --set claims.0.invariant=false";
+    assert_has(&run.longhaul(line, 0), &["✗ not held: instant"]);
 }
 
 #[test]

@@ -75,7 +75,7 @@ fn repeat_by_earlier_rules_gets_their_warning() {
 #[test]
 fn repeat_uses_the_current_rules_and_says_so() {
     let folder = Folder::with("0.5.0", &["interrupted"]);
-    let printed = folder.run(0, "run interrupted/plan.yaml --output again");
+    let printed = folder.run(0, "run interrupted/plan.yaml --output again --quiet");
     assert_eq!(
         printed.matches("uses the current rules").count(),
         1,

@@ -34,7 +34,7 @@ programs:
     - {name: uid, what: number of the user}
     - {name: ticks, what: ticks, from: ticks.csv, column: at_s, take: count}
 timeline:
-  - {at: 1s, do: {stop: ticker}}
+  - {at: 1s, do: {pause: ticker}}
   - {at: 2500ms, do: {continue: ticker}}
   - {at: 3s, do: {kill: ticker}}
   - {at: 4s, do: {start: ticker}}

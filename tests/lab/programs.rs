@@ -495,7 +495,7 @@ programs:
   start: [{name: web, on: b, run: sleep 99}]
   load: [{on: a, shell: true, run: 'printf "st\nok\nERROR\n" > "$results/r.csv"'}]
   metrics: [{name: e, what: errors, unit: count, from: r.csv, column: st, where: {st: error}, take: count}]
-timeline: [{at: 100ms, do: {stop: web}}]
+timeline: [{at: 100ms, do: {pause: web}}]
 claims: [{says: no error, metric: e, of: web, atMost: 0, invariant: true}]
 "#;
     let user = &User::all()[0];
@@ -505,11 +505,61 @@ claims: [{says: no error, metric: e, of: web, atMost: 0, invariant: true}]
     for part in [
         "? unclear: no error",
         "has no value because no row of r.csv has `st: error` (seen: `ERROR`, `ok`)",
-        "note: The metric “errors” (`e`)",
-        "`stop` freezes a program",
+        "warning: The metric “errors” (`e`)",
     ] {
         assert_eq!(printed.matches(part).count(), 1, "{part}: {printed}");
     }
+}
+
+#[test]
+fn last_row_without_a_newline_counts_unless_its_writer_was_killed() {
+    const PLAN: &str = r#"strategies: [{name: web}]
+programs:
+  duration: 1s
+  start:
+    - {name: web, on: a, run: sleep 99}
+    - {name: writer, on: b, shell: true, ready: {log: up}, run: 'printf "ms\n10\n5" > "$results/cut.csv"; echo up; sleep 99'}
+  load: [{on: a, shell: true, run: 'printf "ms\n10\n5000" > "$results/whole.csv"'}]
+  metrics:
+    - {name: slowest, what: slowest, unit: ms, from: whole.csv, column: ms, take: max}
+    - {name: fastest, what: fastest, unit: ms, from: cut.csv, column: ms, take: min}
+claims:
+  - {says: all are fast, metric: slowest, of: web, atMost: 100ms, invariant: true}
+  - {says: none is too fast, metric: fastest, of: web, atLeast: 10ms, invariant: true}
+"#;
+    let user = &User::all()[0];
+    user.write("net.csv", MATRIX);
+    user.write("plan.yaml", &format!("{HEAD}{PLAN}"));
+    let output = user.run(&[
+        "run",
+        "plan.yaml",
+        "--output",
+        "out",
+        "--quiet",
+        "--until-failure",
+    ]);
+    let printed = describe(&output);
+    assert_eq!(output.status.code(), Some(1), "{printed}");
+    for (part, count) in [
+        ("FAIL: the invariant “all are fast” is violated", 1),
+        ("FAIL", 1),
+        ("leaves out the last row of cut.csv", 1),
+        ("whole.csv", 0),
+    ] {
+        assert_eq!(printed.matches(part).count(), count, "{part}: {printed}");
+    }
+
+    // Earlier rules dropped that row.
+    let file = user.folder().join("out/plan.json");
+    let mut stored: serde_json::Value =
+        serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
+    stored["rules"] = 8.into();
+    user.write("out/plan.json", &stored.to_string());
+    let printed = user.succeed(&["report", "out"]);
+    assert!(
+        printed.contains("known wrong results: metrics left out"),
+        "{printed}"
+    );
 }
 
 #[test]
@@ -518,7 +568,7 @@ fn input_without_its_apparent_effect_is_named() {
     user.write("net.csv", "0,1\n1,0\n");
     user.write(
         "net.yaml",
-        "apiVersion: longhaul/v1\nmatrix: net.csv\ndefaults: {except: [22]}\npaths:\n- from: n1\n",
+        "apiVersion: longhaul/v1\nmatrix: net.csv\ndefaults: {except: [22]}\n",
     );
     let plan = r#"apiVersion: longhaul/v1
 name: slips
@@ -536,7 +586,7 @@ programs:
 "#;
     user.write("plan.yaml", plan);
     let checked = user.succeed(&["plan", "check", "plan.yaml"]);
-    for part in ["`tcp:22`", "line 5 sets nothing", "load-1 gets `&&`"] {
+    for part in ["`tcp:22`", "load-1 gets `&&`"] {
         assert!(checked.contains(part), "{checked}");
     }
     let printed = user.succeed(&["run", "plan.yaml"]);

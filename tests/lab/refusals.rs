@@ -310,7 +310,7 @@ fn event_fails_if_its_signal_is_dropped() {
     skip_without_namespaces!();
     let user = ordinary_user();
     let events = "  start: [{name: idle, on: b, run: sleep 600}]
-timeline: [{at: 100ms, do: {stop: idle}}, {at: 200ms, do: {continue: idle}}]\n";
+timeline: [{at: 100ms, do: {pause: idle}}, {at: 200ms, do: {continue: idle}}]\n";
     user.write("plan.yaml", &format!("{PLAN}{events}"));
     for (verb, name, signal) in [
         ("stop", "SIGSTOP", libc::SIGSTOP),

@@ -50,7 +50,7 @@ fn failures_are_results_and_grouped_by_reason() {
     - {name: fragile, on: n3, shell: true, run: "sleep 0.7; exit 3", mayFail: true}
   load: [{on: n1, run: sleep 2}]
 timeline:
-  - {at: 100ms, for: 100ms, do: {stop: db}}
+  - {at: 100ms, for: 100ms, do: {pause: db}}
   - {at: 900ms, do: {run: "test {repetition} != 3", on: n1}}"#,
     );
     let printed = search(&user, "--repetitions 4 --record", 1);

@@ -40,9 +40,6 @@ pub(super) fn finish(
     )));
     output::summarize(out, summary.left == 0, answer)?;
     if summary.left == 0 {
-        if args.until_failure {
-            output::print(out, [Message::result("no trial failed")])?;
-        }
         return Ok(ExitCode::SUCCESS);
     }
     let common = args.as_flags(plan);

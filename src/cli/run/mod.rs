@@ -34,7 +34,7 @@ use longhaul_experiment::plural::counted;
 use longhaul_experiment::report;
 use longhaul_experiment::run::RunDirectory;
 use longhaul_experiment::session::{
-    PreparedRun, RunOptions, RunPassOutcome, RunSession, SessionError, TrialSelection,
+    JobOutcome, PreparedRun, RunOptions, RunPassOutcome, RunSession, SessionError, TrialSelection,
 };
 use longhaul_experiment::trials::Plan;
 use longhaul_jobs::supervision::SignalQueue;
@@ -59,7 +59,7 @@ Kubernetes options select.
 
 Ctrl-C stops the run: running simulations finish, but a lab trial is abandoned. Continue with
 --resume. The lab is always removed, even if the run is killed.
-Exit code: 0 every trial ran, 1 some failed or remain (also after Ctrl-C) or --until-decided reached its limit, 2 invalid plan or system error.")]
+Exit code: 0 every trial ran, 1 some failed or remain (also after Ctrl-C), an invariant is violated, or --until-decided reached its limit, 2 invalid plan or system error.")]
 #[command(mut_args(hide_for_plans))]
 #[allow(clippy::struct_excessive_bools)] // They are flags.
 pub(super) struct RunArgs {
@@ -160,8 +160,8 @@ impl RunArgs {
         }
     }
 
-    /// Returns the note for a plan that is the copy in another run, if that run has other rules.
-    fn repeat_note(&self) -> Option<String> {
+    /// Returns the warning for a plan that is the copy in another run, if that run has other rules.
+    fn repeat_warning(&self) -> Option<String> {
         let plan = self
             .plan
             .as_ref()
@@ -175,7 +175,7 @@ impl RunArgs {
         {
             return None;
         }
-        RunDirectory::repeat_note(run)
+        RunDirectory::repeat_warning(run)
     }
 
     /// Returns the arguments that select the plan.
@@ -202,10 +202,8 @@ impl RunArgs {
 pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let prepared = PreparedRun::new(args.options(), args).map_err(command_error)?;
     let plan = prepared.plan();
-    for warning in plan.warnings() {
-        super::unused_inputs::warn(warning);
-    }
-    output::eprint(args.repeat_note().map(Message::note));
+    output::eprint(super::plan::as_warnings(plan.warnings()));
+    output::eprint(args.repeat_warning().map(Message::warning));
     if args.dry_run {
         let trials = prepared.trials()?;
         output::print(out, super::plan::overview(plan, &trials))?;
@@ -222,7 +220,7 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
         return Ok(ExitCode::SUCCESS);
     }
     if args.until_decided.is_none() {
-        output::eprint(super::plan::as_notes(plan.undecidable_claims()));
+        output::eprint(super::plan::as_warnings(plan.undecidable_claims()));
     }
     output::eprint(super::plan::as_notes(early_notes(args, plan)));
     let mut session = RunSession::new(prepared)?;
@@ -231,19 +229,24 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     let outcome = session
         .run(&mut ProgressPrinter { out })
         .map_err(command_error)?;
-    let code = conclude(args, &session, outcome.last_pass, out)?;
-    let Some(undecided) = outcome.undecided else {
+    let is_detached = matches!(outcome.last_pass, RunPassOutcome::Job(JobOutcome::Detached));
+    let mut code = conclude(args, &session, outcome.last_pass, out)?;
+    if is_detached {
         return Ok(code);
-    };
-    output::summarize(
-        out,
-        undecided == 0,
-        [Message::verdict(progress_lines::unclear_claims(
-            undecided,
-            session.plan().repetitions,
-        ))],
-    )?;
-    Ok(ExitCode::from(u8::from(undecided > 0)))
+    }
+    if let Some(undecided) = outcome.undecided {
+        let verdict = progress_lines::unclear_claims(undecided, session.plan().repetitions);
+        output::summarize(out, undecided == 0, [Message::verdict(verdict)])?;
+        if undecided > 0 {
+            code = ExitCode::from(1);
+        }
+    }
+
+    let code = super::report::require_invariants(session.folder(), code, out)?;
+    if args.until_failure && code == ExitCode::SUCCESS {
+        output::print(out, [Message::result("no trial failed")])?;
+    }
+    Ok(code)
 }
 
 /// Returns the notes to print before the trials. The summary comes late for real programs, and a

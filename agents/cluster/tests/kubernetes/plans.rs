@@ -135,7 +135,7 @@ programs:
   load: [{on: n2, run: "./put.sh {results}/put.csv"}]
   metrics: [{name: written, what: successful writes, from: put.csv, column: ok, take: sum}]
 timeline:
-  - {at: 500ms, do: {stop: wild}}
+  - {at: 500ms, do: {pause: wild}}
   - {at: 1s, do: {continue: wild, on: n1}}
   - {at: 1500ms, do: {kill: wild, on: n1}}
 "#;

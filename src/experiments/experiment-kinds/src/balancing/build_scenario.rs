@@ -351,7 +351,10 @@ fn change(
         }
         EventDocument::Remove(name) => TimelineEvent::Remove(instance(name, location, *instances)?),
         EventDocument::Fail(name) => TimelineEvent::Fail(instance(name, location, *instances)?),
-        EventDocument::Cut(name) => TimelineEvent::Cut(node(name, location, topologies)?),
+        EventDocument::Cut(name) => {
+            input.loses_packets();
+            TimelineEvent::Cut(node(name, location, topologies)?)
+        }
         EventDocument::Rejoin(name) => TimelineEvent::Rejoin(node(name, location, topologies)?),
         EventDocument::Matrix(path) if is_impairment_file(path) => {
             return Err((location, PlanErrorKind::EventImpairments).into());

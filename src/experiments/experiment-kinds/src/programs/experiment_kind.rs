@@ -77,11 +77,7 @@ impl ExperimentKind for ProgramsKind {
 
 impl Scenario for ProgramsScenario {
     fn notes(&self) -> Vec<String> {
-        let stop = "the event `stop` freezes a program (SIGSTOP), whereas `longhaul lab stop` shuts it \
-                    down; write `pause`, or `kill` to end it";
-        self.shell_warnings()
-            .chain(self.has_stop_event.then(|| stop.to_owned()))
-            .collect()
+        self.shell_warnings().collect()
     }
 
     fn metrics(&self) -> &[MetricSpec] {

@@ -48,8 +48,6 @@ pub struct ProgramsScenario {
     load: Vec<NodeCommand>,
     workload: Option<Workload>,
     events: Vec<(Moment, TimelineEvent)>,
-    /// True if an event is written as `stop`, which suggests a shutdown.
-    has_stop_event: bool,
     /// The bounds of the faults that each trial draws, if it draws any.
     faults: Option<FaultLimits>,
     roles: Vec<NodeRoleQuery>,

@@ -349,7 +349,7 @@ pub(super) struct EventDocument {
     pub(super) kill: Option<Located<String>>,
     /// Freezes the processes of this program.
     pub(super) pause: Option<Located<String>>,
-    /// The same as `pause`, unlike `longhaul lab stop`.
+    /// The name of `pause` in stored runs. New plans refuse it.
     pub(super) stop: Option<Located<String>>,
     /// Lets this paused program continue.
     #[serde(alias = "continue")]

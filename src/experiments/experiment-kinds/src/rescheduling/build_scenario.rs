@@ -52,7 +52,7 @@ pub(super) fn rescheduling(input: &ScenarioInput) -> Result<ReschedulingScenario
         failure_of(watch(&document.trigger, document.traffic.as_ref())),
     ]);
     let ((), (application, text)) = both(independent, application(&document.application, input))?;
-    warn_of_unplaced_stores(document, &application, input);
+    refuse_unplaced_stores(document, &application, input);
     let mut built = without_events(document, application, input)?;
     built.text = text;
     built.changes = timeline(input, &own.timeline, built.duration, |event, location| {
@@ -129,8 +129,8 @@ pub(super) fn start(given: Option<&Located<String>>) -> Result<InitialPlacement,
     word(given, "start", &STARTS)
 }
 
-/// Warns of services that the application pins, but whose node the plan does not mention.
-fn warn_of_unplaced_stores(
+/// Refuses services that the application pins, but whose node the plan does not mention.
+fn refuse_unplaced_stores(
     document: &ReschedulingDocument,
     application: &Application,
     input: &ScenarioInput,
@@ -148,8 +148,8 @@ fn warn_of_unplaced_stores(
     let mut stores = application.pinned_names();
     stores.retain(|store| !named.contains(store));
     if let Some(first) = stores.first() {
-        input.warn(&format!(
-            "the application pins {}, wherever `start` puts them; name their nodes, as in \
+        input.refuse_if_new(&format!(
+            "the application pins {}, but the plan does not say where; name their nodes, as in \
              `pinned: {{{first}: NODE}}`",
             stores.join(", ")
         ));

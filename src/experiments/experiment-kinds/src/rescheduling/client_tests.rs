@@ -106,6 +106,15 @@ fn policy_moves_services_to_the_clients() {
 }
 
 #[test]
+fn pinned_store_needs_a_node() {
+    let pinned = APPLICATION.replace("name: db,", "name: db, pinned: true,");
+    for (field, count) in [("clients: eu", 1), ("pinned: {db: jp}", 0), (IN_JAPAN, 0)] {
+        let refusals = load("stay", &pinned, &[field]).unwrap().refusals();
+        assert_eq!(refusals.len(), count, "{field}: {refusals:?}");
+    }
+}
+
+#[test]
 fn calls_go_to_the_nearest_replica_only_on_request() {
     let clients = "clients: [eu, jp]";
     assert_mean(

@@ -179,7 +179,7 @@ fn anew_false_places_nothing_and_says_so() {
     for body in [PLACEMENT, RESCHEDULING] {
         let plan = load("{policy: ilp, parameters: {anew: false}}", body);
         assert!(outcome(&plan).metrics["moves"] < 1.0);
-        let warnings: Vec<_> = plan.warnings().iter().collect();
+        let warnings = plan.warnings();
         let [warning] = &warnings[..] else {
             panic!("{warnings:?}");
         };

@@ -41,6 +41,7 @@ fn try_load(body: &str, settings: &[&str]) -> Result<Plan, String> {
             "mobile.yaml" => {
                 "apiVersion: longhaul/v1\nmatrix: net.csv\nnodes: {n2: {profile: poor-wifi}}\n"
             }
+            "mtu.yaml" => "apiVersion: longhaul/v1\nmatrix: net.csv\nmtu: 1400\n",
             "links.yaml" => {
                 "apiVersion: longhaul/v1\nlinks: {sat: {between: [n1, n2], delay: 20ms}}\n"
             }
@@ -180,11 +181,6 @@ fn surprising_fields_get_a_remark() {
             &[LAB, "topologies.0.loss=1%", "domains.disk=2ms"],
             "`disk` has no effect",
         ),
-        (
-            PROGRAMS,
-            &[LAB, "timeline=[{at: 1s, do: {stop: db}}]"],
-            "freezes",
-        ),
         (PROGRAMS, &[LAB, "topologies.0.profile=lte"], "at both ends"),
         (
             PROGRAMS,
@@ -200,7 +196,51 @@ fn surprising_fields_get_a_remark() {
         assert!(remarks.contains(remark), "{remarks}");
     }
     let verbs = "timeline=[{at: 1s, do: {pause: db}}, {at: 2s, do: {resume: db}}, {at: 3s, do: {restart: db}}]";
-    assert_eq!(remarks(&load(PROGRAMS, &[LAB, verbs])), "[] {}");
+    assert_eq!(remarks(&load(PROGRAMS, &[LAB, verbs])), "[] []");
+}
+
+#[test]
+fn misleading_fields_are_refused() {
+    const SLOW: &str = "timeScale=0.5";
+    const TIMERS: &str = "does not scale TCP's timers";
+    for (body, settings, reason) in [
+        (
+            PROGRAMS,
+            &[LAB, "timeline=[{at: 1s, do: {stop: db}}]"][..],
+            "write `pause`",
+        ),
+        (BALANCING, &[LAB, SLOW, "topologies.0.loss=1%"], TIMERS),
+        (
+            BALANCING,
+            &[LAB, SLOW, "sweep=[{vary: topologies.0.loss, over: [1%]}]"],
+            TIMERS,
+        ),
+        (
+            BALANCING,
+            &[LAB, SLOW, "timeline=[{at: 1s, do: {cut: n1}}]"],
+            TIMERS,
+        ),
+        (
+            BALANCING,
+            &[LAB, SLOW, "timeline=[{at: 1s, do: {link: {loss: 1%}}}]"],
+            TIMERS,
+        ),
+        (
+            BALANCING,
+            &["topologies.0={impairments: mtu.yaml}"],
+            "`mtu:` applies only",
+        ),
+    ] {
+        let refusals = load(body, settings).refusals().concat();
+        assert!(refusals.contains(reason), "{settings:?}: {refusals}");
+    }
+    for settings in [
+        &[LAB, SLOW, "topologies.0.jitter=1ms"][..],
+        &[LAB, "timeScale=1", "topologies.0.loss=1%"],
+        &[LAB, "topologies.0={impairments: mtu.yaml}"],
+    ] {
+        assert_eq!(load(BALANCING, settings).refusals(), [""; 0]);
+    }
 }
 
 #[test]

@@ -21,11 +21,6 @@ fn estimate_is_trial_time_plus_overhead() {
                 \x20 clients: {each: 2, rate: 10/s, arrivals: fixed}\n  qos: {within: 80ms, atLeast: 90%, window: 10s}\n";
     let plan =
         Plan::load(Path::new("plan.yaml"), |_| Ok(text.as_bytes().to_vec())).expect("a plan");
-    assert!(
-        plan.notes()
-            .concat()
-            .contains("does not scale TCP's timers")
-    );
     let trials: Vec<Trial> = plan.trials().collect();
     // 2 strategies × 3 repetitions × 20 s, stretched by a factor of four.
     let min = Duration::from_secs(480);

@@ -140,6 +140,9 @@ impl<'a> PathTracker<'a> {
                     ));
                 }
             }
+            if input.document.time_scale.is_some() && state.now.loses_packets() {
+                input.loses_packets();
+            }
             if let Some(simulator) = input.simulator {
                 can_be_simulated(simulator, &state.now, &paths)
                     .map_err(|problem| (location, problem))?;

@@ -16,6 +16,7 @@ use super::node_draws::NodeDraw;
 use super::topology::{Simulator, Topology};
 use super::traced_application;
 use crate::folder_listing;
+use longhaul_core::message::{Message, Role};
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::{Moment, Span};
 use longhaul_core::yaml::{self, Located, MAX_ERRORS, OrderedMap, YamlLocation};
@@ -40,7 +41,7 @@ pub struct ScenarioInput<'a> {
     /// True if trials draw other nodes for `between: random` than this copy of the plan.
     pub(crate) redraws: bool,
     pub(crate) drawn: &'a RefCell<BTreeSet<NodeDraw>>,
-    pub(crate) warnings: &'a RefCell<BTreeSet<String>>,
+    pub(crate) warnings: &'a RefCell<BTreeSet<Message>>,
     pub(crate) strategies: &'a [Option<Strategy>],
     pub(crate) event_labels: &'a RefCell<Vec<(Moment, String)>>,
     /// The simulator, if trials are simulated, possibly in addition to a testbed.
@@ -74,7 +75,25 @@ impl ScenarioInput<'_> {
 
     /// Warns of a field that does not have the effect that it suggests.
     pub fn warn(&self, warning: &str) {
-        self.warnings.borrow_mut().insert(warning.to_owned());
+        self.warnings
+            .borrow_mut()
+            .insert(Message::new(Role::Warning, warning));
+    }
+
+    /// Refuses a field that would give misleading results. A stored run can still be repeated.
+    pub fn refuse_if_new(&self, reason: &str) {
+        self.warnings.borrow_mut().insert(Message::failure(reason));
+    }
+
+    /// Reports that a path loses packets. TCP would resend them at the wrong time in slow motion.
+    pub fn loses_packets(&self) {
+        let scale = self.document.time_scale.as_ref();
+        if scale.is_some_and(|at| (at.value - 1.0).abs() > f64::EPSILON) {
+            self.refuse_if_new(
+                "`timeScale` does not scale TCP's timers, so lost packets would cost the wrong \
+                 time; remove `timeScale`, or the loss, cuts and outages",
+            );
+        }
     }
 
     /// Returns `true` if trials are simulated, possibly in addition to a testbed.

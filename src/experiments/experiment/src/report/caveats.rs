@@ -70,6 +70,7 @@ pub(super) fn caveats(results: &RunResults, judged: &[JudgedClaim]) -> Vec<Strin
         points.push(text.to_owned());
     }
     points.extend(results.caveats());
+    points.extend_from_slice(results.plan_notes());
     points
 }
 
@@ -131,9 +132,14 @@ impl RunResults<'_> {
         self.counted_caveats(None)
     }
 
-    /// Returns the caveats of the trials and the notes on the whole run.
+    /// Returns the caveats of the trials and of the whole run.
     pub(super) fn caveats(&self) -> impl Iterator<Item = String> {
-        self.trial_caveats().into_iter().chain(self.notes())
+        self.trial_caveats().into_iter().chain(self.run_caveats())
+    }
+
+    /// Returns the notes on how the plan and its files were read.
+    pub(super) fn plan_notes(&self) -> &[String] {
+        &self.metadata.metadata.notes
     }
 
     /// Returns the [`caveats`](Self::caveats) that a brief summary shows.
@@ -142,7 +148,7 @@ impl RunResults<'_> {
         let omitted = (!self.has_overload()).then_some(&CaveatSubject::LatePackets);
         self.counted_caveats(omitted)
             .into_iter()
-            .chain(self.notes())
+            .chain(self.run_caveats())
     }
 
     fn counted_caveats(&self, omitted: Option<&CaveatSubject>) -> Vec<String> {
@@ -165,10 +171,9 @@ impl RunResults<'_> {
             .collect()
     }
 
-    fn notes(&self) -> impl Iterator<Item = String> {
+    fn run_caveats(&self) -> impl Iterator<Item = String> {
         self.idle_strategies()
             .into_iter()
-            .chain(self.metadata.metadata.notes.iter().cloned())
             .chain(self.loss_notes())
             .chain(self.idle_axes())
     }

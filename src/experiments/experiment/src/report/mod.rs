@@ -45,6 +45,7 @@ mod trial_counts;
 mod trial_plots;
 mod value_format;
 mod verdict;
+mod violated_invariants;
 
 pub use failed_trials::{failure_picture, history_picture};
 pub use page_blocks::{
@@ -59,6 +60,7 @@ pub use trial_plots::{BAR_MARKS, TrialCurve, fits_one_chart, mean_point, trial_b
 pub(crate) use verdict::explain_assumptions;
 pub use verdict::judgement::{JudgedPoint, Verdict};
 pub use verdict::{JudgedClaim, verdicts};
+pub use violated_invariants::violated_invariants;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

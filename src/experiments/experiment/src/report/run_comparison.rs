@@ -19,6 +19,7 @@ use self::outcome::ComparisonKey;
 use super::results::RunResults;
 use super::{ReportError, TrialCounts, results};
 use crate::run::{MetricDescription, RunDescription, RunDirectory};
+use longhaul_core::message::{Role, with_role};
 use longhaul_core::sanitize::{excerpt, shown_path};
 use longhaul_report::statistics::{DistributionAssumption, MIN_TOPOLOGIES, TrialValues};
 
@@ -136,11 +137,12 @@ pub(super) fn compare_results(
         notes.push(format!("another {discounted} of the {} changes exceed the tolerance, but may be due to chance; add repetitions, or choose metrics with --metric", rows.len()));
     }
     let assumptions: BTreeSet<_> = rows.iter().filter_map(|row| row.assumes).collect();
-    notes.extend(
-        assumptions
-            .iter()
-            .map(|assumption| format!("assumes {}: {}", assumption.name(), assumption.meaning())),
-    );
+    let assumed = assumptions
+        .iter()
+        .map(|assumption| format!("assumes {}: {}", assumption.name(), assumption.meaning()));
+    let notes = with_role(Role::Warning, notes)
+        .chain(with_role(Role::Note, assumed))
+        .collect();
     Ok(RunComparison {
         rows,
         notes,

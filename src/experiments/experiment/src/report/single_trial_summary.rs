@@ -21,7 +21,7 @@ pub fn trial_summary(description: &RunDescription, records: &[TrialRecord]) -> V
                 OneLine(&metric.what)
             )));
         }
-        messages.extend(record.caveats.iter().map(OneLine).map(Message::note));
+        messages.extend(record.caveats.iter().map(OneLine).map(Message::warning));
     }
     messages
 }

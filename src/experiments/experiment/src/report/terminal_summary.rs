@@ -259,7 +259,10 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
         let _ = writeln!(text, "caution: {caveat}");
     }
     for caveat in results.caveats() {
-        let _ = writeln!(text, "note: {}", OneLine(&caveat));
+        let _ = writeln!(text, "warning: {}", OneLine(&caveat));
+    }
+    for note in results.plan_notes() {
+        let _ = writeln!(text, "note: {}", OneLine(note));
     }
 
     brief.extend(judged.iter().map(claim_lines::brief).map(Message::result));
@@ -269,8 +272,9 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
             .map(Message::note),
     );
     brief.extend(simulation_comparison::line(results).map(Message::result));
-    brief.extend(results.busy_caveat(&main.metrics).map(Message::note));
-    brief.extend(results.brief_caveats().map(OneLine).map(Message::note));
+    brief.extend(results.busy_caveat(&main.metrics).map(Message::warning));
+    brief.extend(results.brief_caveats().map(OneLine).map(Message::warning));
+    brief.extend(results.plan_notes().iter().map(OneLine).map(Message::note));
     TerminalSummary {
         head,
         claims,

@@ -6,10 +6,10 @@ use std::io::{BufRead, BufReader, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 
 use super::layout::STARTING;
-use longhaul_core::remedy;
+use super::plan_file_copies::PlanFileCopies;
 use longhaul_core::sanitize::shown_path;
 
 /// Maximum folder depth searched for a script's modules.
@@ -48,8 +48,7 @@ const LANGUAGES: [(&str, &[&str]); 15] = [
 /// Returns the program's code and the files that it or the command names, relative to the plan's
 /// folder.
 ///
-/// A program in a subfolder also gets that folder's data, except for hidden files and those that
-/// fewer users may read than the program itself.
+/// In the inputs of a run, a program keeps all that the run has stored in its subfolder.
 pub(crate) fn needed(folder: &Path, command: &[String]) -> anyhow::Result<BTreeSet<PathBuf>> {
     for file in named(folder, command) {
         ensure!(
@@ -64,22 +63,13 @@ pub(crate) fn needed(folder: &Path, command: &[String]) -> anyhow::Result<BTreeS
         .flat_map(|file| named_data(folder, file))
         .collect();
     files.extend(data);
-    for file in named(folder, command) {
-        let path = folder.join(&file);
-        let mode = fs::metadata(&path)
-            .map_err(|error| remedy::reading(&path, error))
-            .with_context(|| format!("cannot read {}", shown_path(&path)))?
-            .mode();
-        let is_program = Path::new(&command[0]).ends_with(&file) || language(&path).is_some();
-        if let Some(parent) = file
-            .parent()
-            .filter(|parent| is_program && !parent.as_os_str().is_empty())
-        {
-            let readers = mode & 0o044;
-            let is_shared = |path: &Path| {
-                fs::metadata(path).is_ok_and(|found| found.mode() & readers == readers)
-            };
-            collect(folder, parent, u32::MAX, &is_shared, &mut files);
+
+    let run = folder.parent().unwrap_or(folder);
+    if PlanFileCopies::folder(run) == folder && run.join("plan.json").is_file() {
+        for file in named(folder, command) {
+            if let Some(parent) = file.parent().filter(|own| !own.as_os_str().is_empty()) {
+                collect(folder, parent, u32::MAX, &|_| true, &mut files);
+            }
         }
     }
     Ok(files)
@@ -129,17 +119,32 @@ fn referenced(
     found
 }
 
-/// Returns the readable files beside a script whose whole names occur in it.
+/// Returns the readable files whose paths occur in a script. A path counts from the script's folder,
+/// also after a variable as in `$here/a.csv`, or from the plan's.
 fn named_data(folder: &Path, script: &Path) -> BTreeSet<PathBuf> {
     let path = folder.join(script);
     let text = language(&path)
         .and_then(|_| fs::read_to_string(path).ok())
         .unwrap_or_default();
-    text.split(|c: char| !c.is_alphanumeric() && !"_-.".contains(c))
-        .filter(|name| !name.is_empty() && !name.starts_with('.'))
-        .map(|name| script.with_file_name(name))
-        .filter(|file| folder.join(file).is_file() && fs::File::open(folder.join(file)).is_ok())
-        .collect()
+
+    let mut files = BTreeSet::new();
+    for word in text.split(|c: char| !c.is_alphanumeric() && !"_-./".contains(c)) {
+        let word = word.trim_start_matches("./");
+        let tails = word.match_indices('/').map(|(index, _)| &word[index + 1..]);
+        let names = tails.chain([word]).filter(|name| is_visible(name));
+        files.extend(names.map(|name| script.with_file_name(name)));
+        if word.contains('/') && is_visible(word) {
+            files.insert(PathBuf::from(word));
+        }
+    }
+    files.retain(|file| folder.join(file).is_file() && fs::File::open(folder.join(file)).is_ok());
+    files
+}
+
+/// Returns `true` for a relative path without hidden parts or `..`.
+fn is_visible(path: &str) -> bool {
+    path.split('/')
+        .all(|part| !part.is_empty() && !part.starts_with('.'))
 }
 
 fn words(text: &str) -> impl Iterator<Item = String> {
@@ -231,7 +236,6 @@ fn collect(
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use std::os::unix::fs::PermissionsExt;
 
     use super::*;
 
@@ -245,7 +249,18 @@ mod tests {
     }
 
     #[test]
-    fn needed_files_are_named_or_belong_to_the_program() {
+    fn stored_program_keeps_the_files_of_its_folder() {
+        let run = tempfile::tempdir().unwrap();
+        let inputs = PlanFileCopies::folder(run.path());
+        fs::create_dir_all(inputs.join("own")).unwrap();
+        for file in ["own/mine", "own/a.csv", "../plan.json"] {
+            fs::write(inputs.join(file), "x").unwrap();
+        }
+        assert_eq!(names(&inputs, &["own/mine"]), ["own/a.csv", "own/mine"]);
+    }
+
+    #[test]
+    fn needed_files_are_named_or_imported() {
         let folder = tempfile::tempdir().unwrap();
         for file in [
             "plan.yaml",
@@ -266,12 +281,6 @@ mod tests {
             let path = folder.path().join(file);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(&path, "x").unwrap();
-            let mode = if file == "own/deploy.pem" {
-                0o600
-            } else {
-                0o644
-            };
-            fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
         }
         fs::write(folder.path().join("mine.py"), "from lib import weights").unwrap();
         let beside = names(folder.path(), &["python3", "./mine.py", "--fast"]);
@@ -295,7 +304,13 @@ mod tests {
             ["plan.yaml", "read.sh"]
         );
         let own = names(folder.path(), &["own/mine"]);
-        assert_eq!(own, ["own/mine", "own/tables/a.csv"]);
+        assert_eq!(own, ["own/mine"]);
+        for table in ["own/tables/a.csv", "$here/tables/a.csv"] {
+            let text = format!("cat {table} ../mine.py /etc/passwd");
+            fs::write(folder.path().join("own/read.sh"), text).unwrap();
+            let read = names(folder.path(), &["sh", "own/read.sh"]);
+            assert_eq!(read, ["own/read.sh", "own/tables/a.csv"]);
+        }
         assert_eq!(names(folder.path(), &["/usr/bin/true", "x"]), [""; 0]);
         let outside = needed(&folder.path().join("own"), &["../mine.py".to_owned()])
             .unwrap_err()

@@ -183,6 +183,11 @@ const CORRECTIONS: &[Correction] = &[
         error: "with netem, a change of delays dropped or reordered the packets in flight",
         affects: |plan| plan.has_netem && plan.has_event(&["matrix", "link"]),
     },
+    Correction {
+        rules: Rules(9),
+        error: "metrics left out the last row of a CSV file without a final newline",
+        affects: |plan| plan.has_unterminated_results,
+    },
 ];
 
 /// The errors that affect a stored run. It is displayed as a list of them.
@@ -236,8 +241,8 @@ impl RunDirectory {
         KnownErrors::in_plan(&StoredPlan::read(self, description))
     }
 
-    /// Returns the note for a repeat of the run in `path`, if that has other rules.
-    pub fn repeat_note(path: &Path) -> Option<String> {
+    /// Returns the warning for a repeat of the run in `path`, if that has other rules.
+    pub fn repeat_warning(path: &Path) -> Option<String> {
         let (run, description) = Self::for_reading(path).ok()?;
         if description.rules == Rules::CURRENT {
             return None;

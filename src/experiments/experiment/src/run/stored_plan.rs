@@ -24,6 +24,8 @@ pub(super) struct StoredPlan<'a> {
     pub(super) files: Vec<Value>,
     /// True if a trial has recorded that netem delayed its packets.
     pub(super) has_netem: bool,
+    /// True if a CSV file from which a metric was read has no final newline.
+    pub(super) has_unterminated_results: bool,
 }
 
 impl<'a> StoredPlan<'a> {
@@ -33,13 +35,20 @@ impl<'a> StoredPlan<'a> {
             .trial_ids()
             .into_iter()
             .filter_map(|id| run.network(id).ok()?.backends);
-        Self {
+        let mut plan = Self {
             description,
             points: points(run.path(), &description.settings).unwrap_or_default(),
             files: files(run.path()),
             has_netem: networks
                 .any(|backends| backends.nodes.values().any(|node| *node == Backend::Netem)),
-        }
+            has_unterminated_results: false,
+        };
+        let mut metrics = plan.values("programs.metrics.*");
+        metrics.retain(|metric| metric["path"].is_null());
+        plan.has_unterminated_results =
+            (metrics.iter().filter_map(|metric| metric["from"].as_str()))
+                .any(|name| is_unterminated(run.path(), name));
+        plan
     }
 
     /// Returns the values at a dot-separated path in all sweep points. `*` is any entry.
@@ -90,6 +99,15 @@ impl<'a> StoredPlan<'a> {
     pub(super) fn has_packets(&self) -> bool {
         TestbedKind::named(&self.description.testbed).is_some_and(|kind| !kind.is_simulated())
     }
+}
+
+/// Returns `true` if a node of any trial has left the CSV file `name` without a final newline.
+fn is_unterminated(run: &Path, name: &str) -> bool {
+    let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten();
+    let mut files = entries(&run.join("trials"))
+        .flat_map(|trial| entries(&trial.path().join("results")))
+        .filter_map(|node| fs::read(node.path().join(name)).ok());
+    files.any(|bytes| bytes.contains(&b'\n') && !bytes.ends_with(b"\n"))
 }
 
 fn children(value: &Value) -> Vec<&Value> {

@@ -23,6 +23,7 @@ use crate::plan::{
 };
 use crate::time_scale::TimeScale;
 use longhaul_core::file_kind::FileKind;
+use longhaul_core::message::{Message, Role, with_role};
 use longhaul_core::units::{Delay, Moment};
 use longhaul_core::yaml::{self, Located, MAX_ERRORS, YamlLocation};
 use longhaul_matrix::DelayMatrix;
@@ -42,7 +43,7 @@ struct ParsedPlan<'a> {
     fields: TopLevelFields,
     document: PlanDocument,
     drawn: RefCell<BTreeSet<NodeDraw>>,
-    warnings: RefCell<BTreeSet<String>>,
+    warnings: RefCell<BTreeSet<Message>>,
     event_labels: RefCell<Vec<(Moment, String)>>,
 }
 
@@ -212,7 +213,8 @@ impl<'a> ParsedPlan<'a> {
             return points;
         }
         let mut warnings = self.warnings.borrow_mut();
-        warnings.extend(self.document.sweep.iter().filter_map(sweep::warning));
+        let idle = self.document.sweep.iter().filter_map(sweep::warning);
+        warnings.extend(with_role(Role::Warning, idle));
         let mut failures = 0;
         for varied in varied {
             let text = varied.text.into_bytes();
@@ -290,7 +292,9 @@ impl<'a> ParsedPlan<'a> {
             .iter()
             .enumerate()
             .map(|(number, entry)| {
-                self.warnings.borrow_mut().extend(entry.warning());
+                self.warnings
+                    .borrow_mut()
+                    .extend(with_role(Role::Warning, entry.warning()));
                 let built = topology(entry, number, simulator, self.document.tcp.as_ref(), read);
                 errors.take_near(entry.location().unwrap_or(*spot), built)
             })
@@ -361,7 +365,7 @@ impl<'a> ParsedPlan<'a> {
             YamlLocation::File,
             crate::plan::recorded_topology::changes(documents, read),
         )?;
-        let scenario = kind.scenario(&ScenarioInput {
+        let input = ScenarioInput {
             recorded: &recorded,
             bytes: self.bytes,
             fields: &self.fields,
@@ -375,7 +379,9 @@ impl<'a> ParsedPlan<'a> {
             strategies,
             event_labels: &self.event_labels,
             simulator: self.simulator(),
-        });
+        };
+        testbed_checks::check_topologies(&input);
+        let scenario = kind.scenario(&input);
         let location = self.fields.value(kind.name()).unwrap_or_default();
         match scenario {
             Ok(scenario) => Some(scenario),
@@ -399,7 +405,7 @@ pub(crate) fn point(
     overrides: PlanValueOverrides,
     read: PlanFileReader,
     drawn: &mut BTreeSet<NodeDraw>,
-    warnings: &mut BTreeSet<String>,
+    warnings: &mut BTreeSet<Message>,
 ) -> Result<(SweepPoint, TestbedOptions), PlanBuildError> {
     let mut errors = ErrorCollector::default();
     let mut text = ParsedPlan::parse(bytes, &mut errors)?;
@@ -427,6 +433,7 @@ fn placeholder() -> Option<Topology> {
         })
         .collect();
     Some(Topology {
+        refusal: None,
         name: "topology".to_owned(),
         matrix: DelayMatrix::new(names.collect::<Option<_>>()?, delays).ok()?,
         impaired: None,

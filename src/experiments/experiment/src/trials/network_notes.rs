@@ -11,7 +11,7 @@ use crate::plan::{PlanOverride, Topology, sweep};
 impl Plan {
     /// Returns the distinct notes on the topologies and scenarios of all sweep points.
     pub fn notes(&self) -> Vec<String> {
-        let mut notes = self.notes_on_text().unwrap_or_default();
+        let mut notes = self.profile_notes().unwrap_or_default();
         for point in &self.points {
             for topology in &point.topologies {
                 let own = self.topology_notes(topology).into_iter();
@@ -25,9 +25,6 @@ impl Plan {
                 notes.extend(new.map(|note| format!("{label}: {note}")));
             }
         }
-        if !self.time_scale.is_one() {
-            notes.push("`timeScale` does not scale TCP's timers; if the plan loses packets or cuts paths, run it at `timeScale: 1`".to_owned());
-        }
         if !self.draws.redraw && self.draws.is_empty() {
             notes.push("`redraw` has no effect, as the plan draws no nodes for instances, clients or events".to_owned());
         }
@@ -36,25 +33,41 @@ impl Plan {
         notes
     }
 
-    /// Returns the notes on how the plan is written, or `None` if it was not loaded from a text.
-    fn notes_on_text(&self) -> Option<Vec<String>> {
+    /// Returns the plan with its overrides, and a warning if they have changed its claims. Returns
+    /// `None` if it was not loaded from a text.
+    fn document(&self) -> Option<(PlanDocument, Option<&'static str>)> {
         let overrides: Vec<_> = self.settings.iter().map(PlanOverride::from_words).collect();
         let (text, skipped) =
             applied_with_note(&parse(self.text.as_bytes()).ok()?, &overrides).ok()?;
-        let document: PlanDocument = parse(text.as_bytes()).ok()?;
+        Some((parse(text.as_bytes()).ok()?, skipped))
+    }
+
+    fn profile_notes(&self) -> Option<Vec<String>> {
+        let topologies = self.document()?.0.topologies?.value;
+        Some(
+            topologies
+                .iter()
+                .filter_map(TopologyDocument::profile_note)
+                .collect(),
+        )
+    }
+
+    /// Returns the warnings about a sweep that covers less than the claims may suggest.
+    pub(super) fn sweep_warnings(&self) -> Option<Vec<String>> {
+        let (document, skipped) = self.document()?;
         let topologies = &document.topologies.as_ref()?.value;
         let names: Vec<String> = topologies
             .iter()
             .enumerate()
             .map(|(index, topology)| topology.name(index))
             .collect();
-        let mut notes: Vec<String> = topologies
-            .iter()
-            .filter_map(TopologyDocument::profile_note)
-            .collect();
-        notes.extend(sweep::unswept_note(&document.sweep, &names));
-        notes.extend(skipped.map(str::to_owned));
-        Some(notes)
+        let unswept = sweep::unswept_note(&document.sweep, &names);
+        Some(
+            unswept
+                .into_iter()
+                .chain(skipped.map(str::to_owned))
+                .collect(),
+        )
     }
 
     fn topology_notes(&self, topology: &Topology) -> Vec<String> {
@@ -64,16 +77,6 @@ impl Plan {
         let mut notes = intended.input_notes();
         if !self.testbed.is_simulated() {
             notes.extend(intended.long_queue_remark());
-        }
-        for (field, is_set) in [
-            ("mtu", intended.mtu().is_some()),
-            ("tcp", topology.tcp().is_some()),
-        ] {
-            if is_set && !self.testbed.is_lab() {
-                notes.push(format!(
-                    "`{field}:` applies only to labs, and has no effect on this testbed"
-                ));
-            }
         }
         notes
     }

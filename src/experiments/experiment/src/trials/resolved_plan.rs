@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use crate::kind_traits::SweepPoint;
 use crate::plan::{Claim, CrossCheckBound, CustomFigure, NodeDraws, TestbedKind, TestbedOptions};
 use crate::time_scale::TimeScale;
+use longhaul_core::message::{Message, Role};
 use longhaul_core::units::Moment;
 
 /// A validated plan, from which all trials follow.
@@ -48,14 +49,27 @@ pub struct Plan {
     pub text: String,
     /// Plan values that this run overrides, as `(path, value)` pairs.
     pub settings: Vec<(String, String)>,
-    pub(crate) warnings: BTreeSet<String>,
+    /// The warnings, and the refusals as failures. They have no labels.
+    pub(crate) warnings: BTreeSet<Message>,
     /// The labels of the events in the plan as written.
     pub(crate) event_labels: Vec<(Moment, String)>,
 }
 
 impl Plan {
-    /// Returns the warnings about fields that have no effect.
-    pub fn warnings(&self) -> &BTreeSet<String> {
-        &self.warnings
+    /// Returns the warnings about fields that have no effect, or less than they suggest.
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = self.texts_with(Role::Warning);
+        warnings.extend(self.sweep_warnings().unwrap_or_default());
+        warnings
+    }
+
+    /// Returns the reasons for which the results would mislead. Only a stored run may have any.
+    pub fn refusals(&self) -> Vec<String> {
+        self.texts_with(Role::Failure)
+    }
+
+    fn texts_with(&self, role: Role) -> Vec<String> {
+        let messages = self.warnings.iter().filter(|message| message.role == role);
+        messages.map(|message| message.text.clone()).collect()
     }
 }

@@ -5,7 +5,9 @@ use std::fmt::Display;
 
 use crate::kind_traits::SweepPoint;
 use crate::plan::document::PlanDocument;
-use crate::plan::{LocatedPlanError, PlanBuildError, PlanErrorKind, TestbedKind, both};
+use crate::plan::{
+    LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, TestbedKind, both,
+};
 use crate::time_scale::TimeScale;
 
 use super::resolved_plan::Plan;
@@ -49,6 +51,34 @@ pub(super) fn check_tcp(
             Err((tcp.spot, PlanErrorKind::Belongs { field: "tcp", to }))
         }
         _ => Ok(()),
+    }
+}
+
+/// Refuses the settings of impairment files that the testbed would ignore or distort.
+pub(super) fn check_topologies(input: &ScenarioInput) {
+    let is_lab = matches!(input.document.testbed(), Ok(Some(testbed)) if testbed.is_lab());
+    for topology in input.topologies {
+        if let Some(reason) = &topology.refusal {
+            input.refuse_if_new(reason);
+        }
+        let Some(intended) = &topology.impaired else {
+            continue;
+        };
+        if intended.loses_packets() {
+            input.loses_packets();
+        }
+        for (field, is_set) in [
+            ("mtu", intended.mtu().is_some()),
+            ("tcp", topology.tcp().is_some()),
+        ] {
+            if is_set && !is_lab {
+                input.refuse_if_new(&format!(
+                    "topology {}: `{field}:` applies only to the testbeds `lab` and `virtual`; \
+                     remove it",
+                    topology.name
+                ));
+            }
+        }
     }
 }
 

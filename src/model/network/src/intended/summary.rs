@@ -1,9 +1,22 @@
 //! The one-line summary of a network's impairments.
 
 use super::IntendedNetwork;
+use longhaul_core::units::Probability;
 use longhaul_shaping::beyond_delay;
 
 impl IntendedNetwork {
+    /// Returns `true` if any path loses or corrupts packets, or has an outage.
+    pub fn loses_packets(&self) -> bool {
+        let paths = self.paths.values();
+        let mut all =
+            paths.flat_map(|path| path.ports.iter().map(|(_, own)| own).chain([&path.all]));
+        all.any(|impairment| {
+            let whole = impairment.collapsed();
+            let [(_, loss), _, (_, corruption), _] = whole.shares();
+            loss.probability.max(corruption.probability) > Probability::ZERO || whole.has_outage()
+        })
+    }
+
     /// Summarises the impairments other than delay in one line, or returns `None` if there are
     /// none.
     pub fn beyond_delay(&self) -> Option<String> {

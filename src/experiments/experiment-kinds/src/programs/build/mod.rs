@@ -104,6 +104,16 @@ pub(super) fn programs(input: &ScenarioInput) -> Result<ProgramsScenario, PlanBu
     let ((definitions, metrics), (checks, consistency_checks)) = judging;
     let limits = own.faults.as_ref();
     let faults = limits.map(|at| fault_limits::limits(at, duration, &start, &scope));
+    if own
+        .timeline
+        .iter()
+        .any(|entry| entry.value.event.value.stop.is_some())
+    {
+        input.refuse_if_new(
+            "the event `stop` would freeze a program, not shut it down; write `pause` to freeze \
+             it, or `kill` to end it",
+        );
+    }
     let mut built = ProgramsScenario {
         workload: None,
         prepare,
@@ -111,10 +121,6 @@ pub(super) fn programs(input: &ScenarioInput) -> Result<ProgramsScenario, PlanBu
         duration,
         load,
         events,
-        has_stop_event: own
-            .timeline
-            .iter()
-            .any(|entry| entry.value.event.value.stop.is_some()),
         faults: faults.transpose()?.flatten(),
         roles: scope.roles,
         checks,
@@ -224,7 +230,6 @@ pub(super) fn in_lab(
         load: Vec::new(),
         workload: None,
         events: Vec::new(),
-        has_stop_event: false,
         faults: None,
         roles: Vec::new(),
         checks: Vec::new(),

@@ -56,8 +56,17 @@ pub(super) struct TrialEnvironment {
     values: Vec<PlaceholderValues>,
     /// Unix time at which the load starts, in seconds, once that is known.
     pub(super) start: Cell<Option<f64>>,
+    /// For each node, true if a program that knows its `{results}` has been killed there.
+    has_killed_writer: Vec<Cell<bool>>,
     /// The placeholder values for each node of each program.
     programs: BTreeMap<String, Vec<PlaceholderValues>>,
+}
+
+/// A file in the results of one node.
+pub(super) struct ResultFile {
+    pub(super) text: String,
+    /// A program may have been killed while it wrote the last line.
+    pub(super) may_be_cut: bool,
 }
 
 impl TrialEnvironment {
@@ -112,6 +121,7 @@ impl TrialEnvironment {
             nodes: names.to_vec(),
             values: Vec::new(),
             start: Cell::new(None),
+            has_killed_writer: vec![Cell::new(false); nodes.len()],
             programs: BTreeMap::new(),
         };
         environment.values = (0..nodes.len())
@@ -335,17 +345,30 @@ impl TrialEnvironment {
         Ok(logs)
     }
 
+    /// Returns the flag to set when the program of `config` is killed, if it can write results.
+    pub(super) fn kill_flag(&self, config: &ProgramConfig, node: NodeIndex) -> Option<&Cell<bool>> {
+        let results = self.folders[node].at.join(RESULTS).display().to_string();
+        let variables = config.environment.iter().map(|(_, value)| value);
+        let mut given = config.words.iter().chain(variables);
+        given
+            .any(|text| text.contains(&results))
+            .then(|| &self.has_killed_writer[node])
+    }
+
     /// Returns the contents of `file` from each node's results, and the names of all result files.
-    pub(super) fn results(&self, file: &str) -> io::Result<(Vec<String>, Vec<String>)> {
+    pub(super) fn results(&self, file: &str) -> io::Result<(Vec<ResultFile>, Vec<String>)> {
         let mut texts = Vec::new();
         let mut names = Vec::new();
-        for node in &self.names {
+        for (node, has_killed_writer) in self.names.iter().zip(&self.has_killed_writer) {
             let folder = self.results_of(node);
             if !folder.is_dir() {
                 continue;
             }
             match fs::read(folder.join(file)) {
-                Ok(bytes) => texts.push(String::from_utf8_lossy_owned(bytes)),
+                Ok(bytes) => texts.push(ResultFile {
+                    text: String::from_utf8_lossy_owned(bytes),
+                    may_be_cut: has_killed_writer.get(),
+                }),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(error),
             }

@@ -3,7 +3,7 @@
 use anyhow::{Context, bail};
 use serde::{Deserialize, Serialize};
 
-use super::environment::TrialEnvironment;
+use super::environment::{ResultFile, TrialEnvironment};
 use crate::programs::metric_definition::{LoadPeriod, MetricSource, ResultFileColumn};
 use crate::programs::printed_metrics;
 use crate::programs::{ProgramsScenario, json_columns};
@@ -31,7 +31,20 @@ pub(super) fn outcome(
                 printed.push(name.as_str());
                 Vec::new()
             }
-            MetricSource::Column(column) => read(environment, column)?,
+            MetricSource::Column(column) => {
+                let files = read(environment, column)?;
+                if !column.is_json && files.iter().any(|file| whole_rows(file) != file.text) {
+                    let finding = format!(
+                        "leaves out the last row of {}, which has no newline, as a program on its \
+                         node was killed",
+                        column.file
+                    );
+                    for (metric, _) in &measure.metrics {
+                        outcome.add_metric_caveat(metric, finding.clone());
+                    }
+                }
+                parse(column, &files)?
+            }
         };
         for (metric, take) in &measure.metrics {
             let value = match &measure.source {
@@ -112,7 +125,7 @@ impl TableRow for TimeSeriesRow {
 fn read(
     environment: &TrialEnvironment,
     column: &ResultFileColumn,
-) -> anyhow::Result<Vec<ResultTable>> {
+) -> anyhow::Result<Vec<ResultFile>> {
     let file = &column.file;
     let (texts, names) = environment
         .results(file)
@@ -125,22 +138,30 @@ fn read(
         };
         bail!("no program has written {file} into {{results}}; {listing}");
     }
-    if column.is_json {
-        return texts
-            .iter()
-            .map(|text| json_columns::table(column, text).with_context(|| file.clone()))
-            .collect();
-    }
-    texts
-        .iter()
-        .map(|text| ResultTable::from_csv(file, whole_lines(text)))
-        .collect::<Result<_, _>>()
-        .with_context(|| format!("{file} is not a CSV file with a header line"))
+    Ok(texts)
 }
 
-/// Drops an unterminated last line, as left by a killed program.
-fn whole_lines(text: &str) -> &str {
-    text.rfind('\n').map_or(text, |end| &text[..=end])
+fn parse(column: &ResultFileColumn, files: &[ResultFile]) -> anyhow::Result<Vec<ResultTable>> {
+    let name = &column.file;
+    if column.is_json {
+        return files
+            .iter()
+            .map(|file| json_columns::table(column, &file.text).with_context(|| name.clone()))
+            .collect();
+    }
+    files
+        .iter()
+        .map(|file| ResultTable::from_csv(name, whole_rows(file)))
+        .collect::<Result<_, _>>()
+        .with_context(|| format!("{name} is not a CSV file with a header line"))
+}
+
+/// Drops an unterminated last row if a killed program may have left it.
+fn whole_rows(file: &ResultFile) -> &str {
+    match file.text.rfind('\n') {
+        Some(end) if file.may_be_cut => &file.text[..=end],
+        _ => &file.text,
+    }
 }
 
 #[cfg(test)]
@@ -148,14 +169,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn truncated_last_line_is_dropped() {
+    fn last_row_is_dropped_only_after_a_kill() {
         for (text, whole) in [
             ("a,b\n1,20\n1,2", "a,b\n1,20\n"),
             ("a,b\n1,20\n", "a,b\n1,20\n"),
             ("a,b", "a,b"),
             ("", ""),
         ] {
-            assert_eq!(whole_lines(text), whole);
+            for (may_be_cut, expected) in [(true, whole), (false, text)] {
+                let text = text.to_owned();
+                assert_eq!(whole_rows(&ResultFile { text, may_be_cut }), expected);
+            }
         }
     }
 

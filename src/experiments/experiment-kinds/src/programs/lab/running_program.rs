@@ -1,6 +1,6 @@
 //! [`RunningProgram`]: a program on a node. Dropping it kills all its processes.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
@@ -45,6 +45,8 @@ pub(super) struct RunningProgram<'a> {
     /// The last output line of a remote program.
     last_line: String,
     reports: SupervisorReports,
+    /// Set when the program is killed, if it can write results.
+    kill_flag: Option<&'a Cell<bool>>,
     /// `None` unless the program restarts after a failure.
     pub(super) restart: Option<RestartTimer>,
 }
@@ -100,6 +102,7 @@ impl<'a> RunningProgram<'a> {
         lab.check_stop()?;
         let mut order = environment.order(command, node);
         configure(&mut order);
+        let kill_flag = environment.kill_flag(&order, node);
         let name = format!("{} on {}", command.name, environment.names[node]);
         let supervisor = if let Some(programs) = &environment.remote {
             ProgramSupervisor::Remote(programs, programs.borrow_mut().start(node, order)?)
@@ -116,6 +119,7 @@ impl<'a> RunningProgram<'a> {
             code: None,
             last_line: String::new(),
             reports: SupervisorReports::default(),
+            kill_flag,
             restart: None,
         })
     }
@@ -146,8 +150,17 @@ impl<'a> RunningProgram<'a> {
                     })
                 }
             };
+            if self.code.is_some_and(|code| code > 128) {
+                self.mark_killed();
+            }
         }
         Ok(self.code)
+    }
+
+    fn mark_killed(&self) {
+        if let Some(flag) = self.kill_flag {
+            flag.set(true);
+        }
     }
 
     /// Returns `true` if the program is known to have failed, and will be started again.
@@ -295,6 +308,9 @@ impl<'a> RunningProgram<'a> {
     pub(super) fn terminate(&mut self) {
         if self.awaits_restart() {
             return;
+        }
+        if self.code.is_none() {
+            self.mark_killed();
         }
         match &mut self.supervisor {
             ProgramSupervisor::Local(program) => program.finish(),

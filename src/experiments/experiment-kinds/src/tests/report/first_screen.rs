@@ -283,7 +283,7 @@ fn policy_that_moved_nothing_is_named() {
         );
         let (_, summary, page) = compose(folder.path());
         assert_eq!(
-            summary.contains("note: pga moved no service"),
+            summary.contains("warning: pga moved no service"),
             is_named,
             "{summary}"
         );

@@ -110,7 +110,7 @@ fn caveats_appear_in_page_and_summary() {
     let folder = tempfile::tempdir().expect("a folder");
     run_sweep("", 8, folder.path());
     assert!(
-        !compose(folder.path()).1.contains("note: "),
+        !compose(folder.path()).1.contains("warning: "),
         "there is nothing to note"
     );
     for (trial, caveats) in [
@@ -125,7 +125,7 @@ fn caveats_appear_in_page_and_summary() {
     }
     let (_, summary, text) = compose(folder.path());
     assert!(
-        summary.ends_with("\nnote: It was late. (2 trials)\nnote: It <rained>. (1 trial)\n"),
+        summary.ends_with("\nwarning: It was late. (2 trials)\nwarning: It <rained>. (1 trial)\n"),
         "{summary}"
     );
     let page = parsed(&text);

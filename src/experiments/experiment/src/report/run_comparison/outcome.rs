@@ -9,6 +9,7 @@ use crate::plan::number_and_unit;
 use crate::report::ReportError;
 use crate::report::trial_counts::TrialCounts;
 use crate::run::MetricDescription;
+use longhaul_core::message::Message;
 use longhaul_core::sanitize::{excerpt, shown_path};
 use longhaul_report::statistics::DistributionAssumption;
 
@@ -196,7 +197,8 @@ impl MetricComparison {
 #[derive(Debug, Clone, Serialize)]
 pub struct RunComparison {
     pub rows: Vec<MetricComparison>,
-    pub notes: Vec<String>,
+    /// The limits of the verdicts, as warnings, and their assumptions. They have no labels.
+    pub notes: Vec<Message>,
     /// The known wrong results of the two runs.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

@@ -15,6 +15,7 @@ fn errors(rules: u32, testbed: &str, plan: &str) -> String {
         points: vec![parse(format!("{{{plan}}}").as_bytes()).expect("a plan")],
         files: Vec::new(),
         has_netem: false,
+        has_unterminated_results: false,
     };
     KnownErrors::in_plan(&plan).to_string()
 }

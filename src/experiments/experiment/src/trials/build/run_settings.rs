@@ -8,7 +8,7 @@ use longhaul_core::yaml::Located;
 
 impl PlanDocument {
     /// Returns the testbed, or `None` if the plan does not name one.
-    pub(super) fn testbed(&self) -> Result<Option<TestbedKind>, LocatedPlanError> {
+    pub(in crate::trials) fn testbed(&self) -> Result<Option<TestbedKind>, LocatedPlanError> {
         let Some(Located { value: name, spot }) = &self.testbed else {
             return Ok(None);
         };
