@@ -52,7 +52,8 @@ fn only_affected_runs_get_a_warning() {
 #[test]
 fn comparison_names_the_run_with_wrong_results() {
     let folder = Folder::with("0.7.0", &["files", "whole"]);
-    folder.run(0, "run files/plan.yaml --shard 1/1 --output new");
+    // The plan violates its invariant "nothing moves".
+    folder.run(1, "run files/plan.yaml --shard 1/1 --output new");
     for line in ["compare whole new", "compare new whole --json"] {
         let printed = folder.run(0, line);
         assert!(
@@ -102,7 +103,8 @@ fn repeat_uses_the_current_rules_and_says_so() {
 #[test]
 fn runs_are_merged_only_by_the_same_rules() {
     let folder = Folder::with("0.7.0", &["files", "interrupted", "whole"]);
-    folder.run(0, "run files/plan.yaml --shard 1/2 --output new");
+    // The plan violates its invariant "nothing moves".
+    folder.run(1, "run files/plan.yaml --shard 1/2 --output new");
     let before = contents(&folder.join(""));
     for runs in [
         "interrupted new --output all",
@@ -116,7 +118,7 @@ fn runs_are_merged_only_by_the_same_rules() {
         assert!(contents(&folder.join("")) == before, "{runs}");
     }
 
-    let printed = folder.run(0, "merge interrupted whole --output all");
+    let printed = folder.run(1, "merge interrupted whole --output all");
     assert!(printed.contains(WARNING), "{printed}");
 }
 

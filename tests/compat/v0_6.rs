@@ -36,11 +36,12 @@ fn run_is_a_baseline_for_new_runs() {
     let folder = Folder::with(RELEASE, &["files", "whole"]);
     let gate = "--metric meanTime --tolerance 5%";
 
-    folder.run(0, "run files/plan.yaml --shard 1/1 --output same");
+    // The plan violates its invariant "nothing moves".
+    folder.run(1, "run files/plan.yaml --shard 1/1 --output same");
     folder.run(0, &format!("compare whole same {gate}"));
 
     let slower = "--set rescheduling.service.time.fixed=20ms --shard 1/1";
-    folder.run(0, &format!("run files/plan.yaml {slower} --output slower"));
+    folder.run(1, &format!("run files/plan.yaml {slower} --output slower"));
     let printed = folder.run(1, &format!("compare whole slower {gate}"));
     assert!(printed.contains("REGRESSION"), "{printed}");
 }

@@ -24,7 +24,8 @@ fn run_is_reported() {
 #[test]
 fn run_is_a_baseline_for_new_runs() {
     let folder = Folder::with(RELEASE, &["files", "whole"]);
-    folder.run(0, "run files/plan.yaml --shard 1/1 --output same");
+    // The plan violates its invariant "nothing moves".
+    folder.run(1, "run files/plan.yaml --shard 1/1 --output same");
     folder.run(0, "compare whole same --metric meanTime --tolerance 5%");
 }
 
