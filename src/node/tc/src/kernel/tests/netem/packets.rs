@@ -99,19 +99,38 @@ struct Pings {
     times: [f64; 3],
 }
 
-/// Parses the count before `mark` in ping's report; 0 if it is absent.
-fn count_before(report: &str, mark: &str) -> f64 {
-    report.split_once(mark).map_or(0.0, |(head, _)| {
-        head.rsplit([' ', '+']).next().unwrap().parse().unwrap()
-    })
+/// Sends `count` pings, and returns each reply's round trip and whether it is a duplicate.
+///
+/// After its last request, `ping` waits for only two round trips, which a stall can outlast. With a
+/// deadline, it instead sends until it has enough replies, so the later requests are left out.
+fn replies(host: usize, count: usize, args: &str) -> Vec<(f64, bool)> {
+    let wanted = count + 50;
+    let report = run(&format!(
+        "ping -n -i 0.002 -l 30 -w 120 -c {wanted} {args}10.77.0.{host}"
+    ));
+    let lines = report.lines().filter(|line| line.contains(" time="));
+    lines
+        .filter(|line| number_after(line, "icmp_seq=") <= count as u64)
+        .map(|line| {
+            let (_, rest) = line.split_once(" time=").unwrap();
+            let time = rest.split(' ').next().unwrap().parse().unwrap();
+            (time, line.contains("DUP!"))
+        })
+        .collect()
 }
 
-fn pings(host: usize, args: &str) -> Pings {
-    let report = run(&format!("ping -q -n -i 0.002 -W 1 {args} 10.77.0.{host}"));
+fn pings(host: usize, (count, args): (usize, &str)) -> Pings {
+    let replies = replies(host, count, args);
+    let duplicates = replies.iter().filter(|(_, is_copy)| *is_copy).count();
+    let times = replies.iter().map(|(time, _)| *time);
     Pings {
-        received: count_before(&report, " received"),
-        duplicates: count_before(&report, " duplicates"),
-        times: round_trips(&report),
+        received: (replies.len() - duplicates) as f64,
+        duplicates: duplicates as f64,
+        times: [
+            times.clone().fold(f64::INFINITY, f64::min),
+            times.clone().sum::<f64>() / replies.len() as f64,
+            times.fold(0.0, f64::max),
+        ],
     }
 }
 
@@ -120,7 +139,7 @@ fn pings(host: usize, args: &str) -> Pings {
 fn measure<const N: usize>(
     lab: &Lab,
     (tc, backend): (&mut KernelTc, Backend),
-    cases: [(Impairment, &str); N],
+    cases: [(Impairment, (usize, &str)); N],
 ) -> [Pings; N] {
     const FIRST_HOST: usize = 10;
     let series: [_; N] = std::array::from_fn(|case| (FIRST_HOST + case, cases[case].1));
@@ -145,16 +164,6 @@ fn measure<const N: usize>(
             .map(|(host, args)| scope.spawn(move || pings(host, args)))
             .map(|thread| thread.join().unwrap())
     })
-}
-
-/// Returns the round trip of each ping, in milliseconds.
-fn each_ping(args: &str) -> Vec<f64> {
-    let report = run(&format!("ping -n -i 0.002 -W 1 {args} 10.77.0.2"));
-    report
-        .split("time=")
-        .skip(1)
-        .map(|rest| rest.split(' ').next().unwrap().parse().unwrap())
-        .collect()
 }
 
 fn percent(text: &str) -> Probability {
@@ -189,7 +198,7 @@ fn assert_within<const N: usize>(backend: Backend, cases: [(&str, f64, std::ops:
 /// Impairments affect pings alike on both backends. Bounds are five standard deviations wide.
 #[test]
 fn every_impairment_shows_in_pings() {
-    const MANY: &str = "-c 500 -l 30";
+    const MANY: (usize, &str) = (500, "");
     let Some(lab) = lab(BOTH) else { return };
     let [base, longer, long] = [5, 40, 50].map(|ms| Impairment::delay(Delay::from_millis(ms)));
     let random = LossModel::Random(CorrelatedProbability::new(percent("30%")));
@@ -210,12 +219,12 @@ fn every_impairment_shows_in_pings() {
                 with(longer.clone(), |path| {
                     path.jitter.span = Span::from_millis(20);
                 }),
-                "-c 200 -l 30",
+                (200, ""),
             ),
             // The fastest of these is judged, so they must outlast a stall of the machine.
             (
                 with(long.clone(), |path| path.reorder = reorder),
-                "-c 1000 -l 30",
+                (1000, ""),
             ),
         ];
         let found = measure(&lab, (&mut tc, backend), cases);
@@ -241,12 +250,12 @@ fn every_impairment_shows_in_pings() {
         let slow = with(base.clone(), |path| {
             path.rate = Some("1mbit".parse().unwrap());
         });
-        let [slow] = measure(&lab, (&mut tc, backend), [(slow, "-c 20 -l 20 -s 958")]);
+        let [slow] = measure(&lab, (&mut tc, backend), [(slow, (20, "-s 958 "))]);
         assert_within(
             backend,
             [
                 ("received", slow.received, 19.5..21.0),
-                ("first", slow.times[0], 13.001..1e9),
+                ("first", slow.times[0], 13.0..1e9),
                 ("last", slow.times[2], 100.001..1e9),
             ],
         );
@@ -265,7 +274,7 @@ fn correlated(probability: &str) -> CorrelatedProbability {
 /// standard deviations wide.
 #[test]
 fn loss_models_and_jitter_tables_affect_pings() {
-    const MANY: &str = "-c 500 -l 30";
+    const MANY: (usize, &str) = (500, "");
     let Some(lab) = lab(BOTH) else { return };
     let base = Impairment::delay(Delay::from_millis(5));
     // Stationary weights relative to state 1: 1/2 for state 3, 1/4 for state 2, 1/20 for state 4.
@@ -293,16 +302,13 @@ fn loss_models_and_jitter_tables_affect_pings() {
             ),
             (
                 with(base.clone(), |path| path.loss = LossModel::States(alone)),
-                "-c 100 -l 30",
+                (100, ""),
             ),
             (
                 with(base.clone(), |path| path.loss = LossModel::Random(third)),
                 MANY,
             ),
-            (
-                with(base.clone(), |path| path.duplicate = most),
-                "-c 200 -l 30",
-            ),
+            (with(base.clone(), |path| path.duplicate = most), (200, "")),
         ];
         let found = measure(&lab, (&mut tc, backend), cases);
         println!("{backend}: {found:#?}");
@@ -330,7 +336,7 @@ fn loss_models_and_jitter_tables_affect_pings() {
         apply(&mut tc, &Row::from_iter([path]), backend);
         // Check individual pings: a brief stall can distort the mean, but cannot make a ping arrive
         // early.
-        let jittered = each_ping("-c 300 -l 30");
+        let jittered = Vec::from_iter(replies(2, 300, "").into_iter().map(|(time, _)| time));
         assert_eq!(jittered.len(), 300);
         let least = jittered.iter().copied().fold(f64::INFINITY, f64::min);
         let early = jittered.iter().filter(|time| **time < 39.0).count() as f64 / 300.0;
