@@ -100,11 +100,12 @@ impl RegistryEntry {
     fn acquire(folder: &Path) -> io::Result<Option<Self>> {
         let deadline = Instant::now() + LOCK_TIMEOUT;
         loop {
+            let is_last_try = Instant::now() >= deadline;
             let taken = match Self::try_acquire(folder) {
-                Err(error) if is_removal(&error) && Instant::now() < deadline => None,
+                Err(error) if is_removal(&error) && !is_last_try => None,
                 taken => taken?,
             };
-            let settled = taken.is_some() || Instant::now() > deadline;
+            let settled = taken.is_some() || is_last_try;
             if settled || UnixStream::connect(folder.join("control")).is_ok() {
                 return Ok(taken);
             }
