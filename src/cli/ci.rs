@@ -10,13 +10,14 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use clap::Args;
 
-use super::hold::{self, parse_stay};
+use super::hold::parse_stay;
+use super::job_options::JobCriteriaArgs;
 use super::lab_setup::{LabSetupArgs, bring_up, print_remarks};
 use super::matrix::{MatrixSource, SplitRtt};
 use super::measure;
 use super::measurement_output::MeasurementOutput;
 use super::replay::timeline_args::TimelineArgs;
-use super::shared_args::{LinkSharingArgs, MatrixInputArgs, ProbeArgs, ToleranceArg};
+use super::shared_args::{LinkSharingArgs, MatrixInputArgs, ProbeArgs};
 use longhaul_compose::{ComposeCli, ComposeFiles, JobSocket};
 use longhaul_console::output;
 use longhaul_console::tool_output::ToolOutput;
@@ -34,7 +35,8 @@ use longhaul_matrix::DelayMatrix;
 use longhaul_netns::temporary_name;
 use longhaul_network::intended::{IntendedNetwork, LookupNode};
 use longhaul_testbed::MeasureOptions;
-use longhaul_testbed::port::{BackendChoices, MonitorEvent, UnresolvedDelays};
+use longhaul_testbed::lab_settings::LabSettings;
+use longhaul_testbed::port::{BackendChoices, UnresolvedDelays};
 use longhaul_verify::LiveMeasurement;
 
 /// The options that have no meaning for a lab.
@@ -67,7 +69,7 @@ runs the command, and removes what was started. Containers that start during the
 too. Containers that were already running stay up afterwards, without delays.
 
 Exit code: the command's own; 124 if --timeout expired; 2 if the setup failed, or if the test passed
-although the delays were interrupted or a server crashed.")]
+although delays were missing or late, a server crashed, or the delays or a fault met no traffic.")]
 #[allow(clippy::struct_excessive_bools)] // Each is a flag.
 pub(super) struct CiArgs {
     /// Compose file; may be given several times [default: the files that Compose finds]
@@ -113,13 +115,8 @@ pub(super) struct CiArgs {
     sharing: LinkSharingArgs,
     #[command(flatten)]
     probes: ProbeArgs,
-    /// Allowed error of a path's median delay, such as 5% or 1ms; if both are given, the larger
-    /// applies
-    #[arg(long, value_name = "TOLERANCE", default_value = "5%,1ms")]
-    tolerance: ToleranceArg,
-    /// Fail if the delays or a fault affect nothing
-    #[arg(long)]
-    require_traffic: bool,
+    #[command(flatten)]
+    criteria: JobCriteriaArgs,
     /// Stop the command after this time
     #[arg(long, value_name = "DURATION", value_parser = parse_stay)]
     timeout: Option<Duration>,
@@ -269,10 +266,10 @@ fn run_in_project(
     )?;
     let has_regions = has_no_file || nodes.iter().any(|node| node.region.is_some());
     let with_regions = has_regions.then_some(&nodes[..]);
-    let table = input.table_for(with_regions)?.unshared();
-    hold::print_events(table.unshared_note().map(MonitorEvent::Note));
-    let config = read_config(args, input, table, with_regions)?;
-    super::apply_and_clear::note_ignored(&config.delays.table, None);
+    let table = input.table_for(with_regions)?;
+    LabSettings::default().check(&table, &input.source_name())?;
+    super::apply_and_clear::note_programs(&table);
+    let config = read_config(args, input, table.unshared(), with_regions)?;
     let console = CiConsole::new(args)?;
     let mut region_notes = BTreeSet::new();
     for delays in config.all_delays() {
@@ -315,9 +312,8 @@ fn read_config(
         command: args.command.clone(),
         timeline: timeline.transpose().context("--timeline")?,
         delays,
-        tolerance: args.tolerance.0,
+        criteria: args.criteria.criteria(),
         is_interval_fixed: args.probes.interval_is_given(),
-        requires_traffic: args.require_traffic,
         timeout: args.timeout,
         wait_timeout: args.wait_timeout,
     })

@@ -91,7 +91,7 @@ pub(super) fn hold(
     out: &mut dyn Write,
 ) -> anyhow::Result<DelayHoldOutcome> {
     let watched = watch(testbed, signals, out);
-    output::eprint(testbed.take_lateness().note());
+    output::eprint(testbed.take_lateness().warning());
     let gaps = gap_messages(testbed);
     let is_uninterrupted = gaps.is_empty();
 

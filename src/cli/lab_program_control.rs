@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use anyhow::ensure;
 use clap::{Args, Subcommand};
 
+use super::job_options::FaultTrafficArgs;
 use super::shell_completion;
 use super::testbed_selection::is_in_compose_job;
 use longhaul_console::output;
@@ -18,7 +19,7 @@ pub(super) enum ProgramControlCommand {
     /// Kill a program from the lab file, to simulate a crash
     #[command(after_help = "\
 Examples:
-  longhaul lab run lab.yaml -- longhaul lab kill web --on paris
+  longhaul lab run lab.yaml --require-traffic=no -- longhaul lab kill web --on paris
 
 Sends SIGKILL to all processes of the program, and waits until they have exited. The program's files
 are kept.")]
@@ -26,7 +27,7 @@ are kept.")]
     /// Shut down a program from the lab file gracefully
     #[command(after_help = "\
 Examples:
-  longhaul lab run lab.yaml -- longhaul lab stop web --on paris
+  longhaul lab run lab.yaml --require-traffic=no -- longhaul lab stop web --on paris
 
 Sends SIGTERM to all processes of the program, and waits up to 30 s until they
 have exited. To stop the whole lab, use `longhaul lab down`.")]
@@ -34,19 +35,19 @@ have exited. To stop the whole lab, use `longhaul lab down`.")]
     /// Suspend a program from the lab file
     #[command(after_help = "\
 Examples:
-  longhaul lab run lab.yaml -- longhaul lab pause web
+  longhaul lab run lab.yaml --require-traffic=no -- longhaul lab pause web
 
 Returns when all processes of the program are suspended. Its connections stay open.")]
     Pause(ProgramControlArgs),
     /// Resume a paused program
     #[command(after_help = "\
 Examples:
-  longhaul lab run lab.yaml -- longhaul lab resume web")]
+  longhaul lab run lab.yaml --require-traffic=no -- longhaul lab resume web")]
     Resume(ProgramControlArgs),
     /// Restart a program from the lab file
     #[command(after_help = "\
 Examples:
-  longhaul lab run lab.yaml -- longhaul lab restart web --on paris
+  longhaul lab run lab.yaml --require-traffic=no -- longhaul lab restart web --on paris
 
 Kills the program if it is running, starts it again with its existing files, and waits until it is
 ready.")]
@@ -64,6 +65,8 @@ pub(super) struct ProgramControlArgs {
     /// Name of the lab [default: the only running lab]
     #[arg(long, add = shell_completion::labs())]
     name: Option<String>,
+    #[command(flatten)]
+    traffic: FaultTrafficArgs,
 }
 
 pub(super) fn run(
@@ -98,7 +101,13 @@ pub(super) fn run(
         .iter()
         .map(|node| lab.find_node(node))
         .collect::<Result<_, _>>()?;
-    let nodes = program_control::act(&mut lab, control, &args.program, on)?;
+    let nodes = program_control::act(
+        &mut lab,
+        control,
+        &args.program,
+        on,
+        args.traffic.is_required(),
+    )?;
     output::print(
         out,
         [Message::result(format!(

@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use anyhow::{Context, ensure};
 use clap::Args;
 
+use super::job_options::{JobCriteriaArgs, conclude};
 use super::lab_setup::{LabSetupArgs, bring_up, print_remarks};
 use super::virtual_time::{DEFAULT_LIMIT, VirtualTimeArgs, time_line};
 use longhaul_console::output;
@@ -18,8 +19,7 @@ use longhaul_core::units::Span;
 use longhaul_experiment_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_jobs::supervision;
 use longhaul_jobs::supervision::{CommandOutcome, LabCommandOptions};
-use longhaul_netns::{LabHealthChecker, temporary_name};
-use longhaul_testbed::lateness::LatenessReport;
+use longhaul_netns::{LabHealthChecker, TestStage, temporary_name};
 use longhaul_testbed::port::ConnectedTestbed;
 use longhaul_uml::{OUT, copy_tree, is_inside};
 
@@ -45,6 +45,8 @@ pub(super) struct RunArgs {
     /// runs/NAME-TIME]
     #[arg(long = "output", short, value_name = "DIR")]
     out: Option<PathBuf>,
+    #[command(flatten)]
+    criteria: JobCriteriaArgs,
     #[command(flatten)]
     kernel: VirtualTimeArgs,
     /// Program and its arguments, after `--`
@@ -108,49 +110,33 @@ fn run_virtual(args: &RunArgs, results: &Path) -> anyhow::Result<ExitCode> {
 fn run_here(args: &RunArgs, results: &Path, timeout: Option<Span>) -> anyhow::Result<ExitCode> {
     let intended = args.lab.matrix.for_lab()?;
     let name = temporary_name();
-    // Polling would keep virtual time from skipping idle periods.
-    let watches_sockets = !is_inside();
-    let (lab, _, notes) = bring_up(
-        &args.lab,
-        &intended,
-        &name,
-        ProgramFileLifetime::Kept,
-        watches_sockets,
-    )?;
+    let (lab, _, notes) = bring_up(&args.lab, &intended, &name, ProgramFileLifetime::Kept, true)?;
     print_remarks(notes);
-    let mut testbed = ConnectedTestbed::from(lab);
-    let packets = testbed.delayed_packets()?;
+    let mut health_checker = LabHealthChecker::connect(&name)?;
     let code = run_command(
         &args.command,
         &name,
         &std::path::absolute(results)?,
         timeout,
     )?;
-    if let Ok(mut health_checker) = LabHealthChecker::connect(&name) {
-        for finding in health_checker.final_check().iter().flatten() {
-            output::eprint([Message::warning(finding)]);
-        }
-        for warning in health_checker.restart_warnings() {
-            output::eprint([Message::warning(&warning)]);
-        }
-        if let Some(blind_spot) = health_checker.blind_spot() {
-            output::eprint([Message::note(blind_spot)]);
-        }
-        output::eprint(health_checker.polling_note());
+
+    let advice = "the command runs outside the lab, so run clients with `longhaul lab exec NODE -- \
+                  COMMAND`, or use `longhaul wrap`";
+    let verdict = health_checker.judge(TestStage::Finished { advice }, args.criteria.criteria());
+    output::eprint(
+        health_checker
+            .restart_warnings()
+            .iter()
+            .map(Message::warning),
+    );
+    output::eprint(health_checker.blind_spot().map(Message::warning));
+    output::eprint(health_checker.polling_note());
+    let code = conclude(&verdict, code);
+    // The verdict has reported a lab that cannot end in order.
+    let ended = ConnectedTestbed::from(lab).end();
+    if code == 0 {
+        ended?;
     }
-    // A node whose agent died has lost its delays without the command noticing.
-    let statuses = testbed
-        .testbed()
-        .status()
-        .context("the lab failed while the command was running")?;
-    output::eprint(LatenessReport::from_statuses(&statuses).note());
-    if !packets.is_empty() && packets == testbed.delayed_packets()? {
-        output::eprint([Message::warning(
-            "no packet was delayed; the command runs outside the lab, so run clients with \
-             `longhaul lab exec NODE -- COMMAND`, or use `longhaul wrap`",
-        )]);
-    }
-    testbed.end()?;
     Ok(ExitCode::from(code))
 }
 

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::exit_codes::yes_or_no;
 use super::hold::TICK;
+use super::job_options::JobCriteriaArgs;
 use super::json_option::JsonOutputArgs;
 use super::lab_setup::{LabSetupArgs, bring_up};
 use longhaul_console::output;
@@ -18,14 +19,17 @@ use longhaul_core::formats;
 use longhaul_core::message::{Message, results, texts};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_experiment_kinds::programs::lab_supervisor::ProgramFileLifetime;
+use longhaul_jobs::OPT_OUT;
 use longhaul_jobs::supervision::SignalQueue;
 use longhaul_netns::addressing::host_names;
 use longhaul_netns::exec::SignalForwarder;
 use longhaul_netns::{
-    Lab, LabHealthChecker, LabInfo, LabProblem, final_lateness_note, program_control,
-    temporary_name,
+    Lab, LabHealthChecker, LabInfo, TestStage, final_lateness_note, program_control, temporary_name,
 };
-use longhaul_testbed::TestbedError;
+use longhaul_testbed::evidence::{JobFinding, JobVerdict};
+
+/// The line of input by which a runner says that its test has ended, while it still needs the lab.
+const FINAL: &[u8] = b"final";
 
 #[derive(Debug, Args)]
 pub(super) struct UpArgs {
@@ -38,15 +42,21 @@ pub(super) struct UpArgs {
     /// Leave the lab running in the background
     #[arg(long, short)]
     detach: bool,
-    /// Run until standard input is closed, then remove the lab and its files. Exits with 1 if the
-    /// emulation was interrupted or a server crashed
+    /// Run until standard input is closed, then remove the lab and its files. Exits with 1 if delays
+    /// were missing, a server crashed or a fault met no traffic, and with 2 if packets were late
     #[arg(long, conflicts_with = "detach")]
     until_eof: bool,
+    #[command(flatten)]
+    criteria: JobCriteriaArgs,
     #[command(flatten)]
     json: JsonOutputArgs,
 }
 
 pub(super) fn run(args: &UpArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+    ensure!(
+        args.until_eof || !args.criteria.is_given(),
+        "--tolerance and --require-traffic judge the lab of a test; add --until-eof, or remove them"
+    );
     let (default_name, files) = if args.until_eof {
         ensure!(
             !matches!(&*args.lab.matrix.source_name(), "-" | "/dev/stdin"),
@@ -145,71 +155,74 @@ fn judge_until_eof(
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
     let name = lab.info().name.clone();
-    let mut findings = Vec::new();
+    let criteria = args.criteria.criteria();
+    let finished = TestStage::Finished {
+        advice: "reach the servers through `lab forward --client`, or run clients with `lab exec`",
+    };
     // A socket whose peer has died reports an error instead of its end.
-    for _ in io::stdin().lock().split(b'\n').map_while(Result::ok) {
-        add_findings(health_checker.check(), &mut findings);
-        report(args, &name, &findings, &health_checker, out)?;
+    for line in io::stdin().lock().split(b'\n').map_while(Result::ok) {
+        let stage = if line == FINAL {
+            finished
+        } else {
+            TestStage::Running
+        };
+        let verdict = health_checker.judge(stage, criteria);
+        report(args, &name, &verdict, &health_checker, out)?;
     }
-    add_findings(health_checker.final_check(), &mut findings);
-    output::eprint(final_lateness_note(&name));
-    drop(lab);
-    report(args, &name, &findings, &health_checker, out)?;
-    Ok(yes_or_no(findings.is_empty()))
-}
 
-fn add_findings(checked: Result<Vec<LabProblem>, TestbedError>, findings: &mut Vec<String>) {
-    match checked {
-        Ok(new) => findings.extend(new.iter().map(ToString::to_string)),
-        Err(error) => findings.push(format!("cannot check the lab: {error}")),
+    let verdict = health_checker.judge(finished, criteria);
+    drop(lab);
+    report(args, &name, &verdict, &health_checker, out)?;
+    let is_late = |finding| matches!(finding, &JobFinding::Late(_));
+    if verdict.failures.iter().any(is_late) {
+        return Ok(ExitCode::from(2));
     }
+    Ok(yes_or_no(verdict.failures.is_empty()))
 }
 
 fn report(
     args: &UpArgs,
     name: &str,
-    findings: &[String],
+    verdict: &JobVerdict,
     health_checker: &LabHealthChecker,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
-    if !args.json.write_line_instead_of_text(out, || {
-        formats::line(
-            formats::LAB_FINDINGS,
-            json!({
-                "lab": name,
-                "findings": findings,
-                "faults": health_checker.faults(),
-                "blind_spot": health_checker.blind_spot(),
-                "notes": Vec::from_iter(health_checker.polling_note()),
-                "warnings": health_checker.restart_warnings(),
-            }),
-        ) + "\n"
+    let mut warnings = health_checker.restart_warnings();
+    let remarks = verdict.remarks.iter();
+    warnings.extend(
+        remarks.filter_map(|remark| Some(remark.text.strip_prefix("warning: ")?.to_owned())),
+    );
+    let is_idle = |finding: &&JobFinding| matches!(finding, JobFinding::Idle(_));
+    let findings = verdict.failures.iter();
+    if args.json.write_line_instead_of_text(out, || {
+        let document = json!({
+            "lab": name,
+            "findings": Vec::from_iter(findings.clone().map(ToString::to_string)),
+            "idle": Vec::from_iter(findings.clone().filter(is_idle).map(ToString::to_string)),
+            "faults": health_checker.faults(),
+            "blind_spot": health_checker.blind_spot(),
+            "notes": Vec::from_iter(health_checker.polling_note()),
+            "warnings": warnings,
+        });
+        formats::line(formats::LAB_FINDINGS, document) + "\n"
     })? {
-        output::print(
-            out,
-            results(health_checker.faults().iter().map(ToString::to_string)),
-        )?;
-        output::print(out, health_checker.blind_spot().map(Message::note))?;
-        output::print(out, health_checker.polling_note())?;
-        output::print(
-            out,
-            health_checker
-                .restart_warnings()
-                .iter()
-                .map(Message::warning),
-        )?;
-        for finding in findings {
-            output::print(out, [Message::failure(format!("FAIL: {finding}"))])?;
-        }
-        if findings.is_empty() {
-            output::print(
-                out,
-                [Message::result(format!(
-                    "the delays of lab `{name}` stayed in place throughout, and no server crashed"
-                ))],
-            )?;
-        }
+        return Ok(out.flush()?);
     }
+
+    let faults = health_checker.faults().iter();
+    let mut messages = Vec::from_iter(results(faults.map(ToString::to_string)));
+    messages.extend(health_checker.blind_spot().map(Message::warning));
+    messages.extend(health_checker.polling_note());
+    messages.extend(warnings.iter().map(Message::warning));
+    for line in verdict.lines(OPT_OUT) {
+        messages.push(Message::failure(format!("FAIL: {line}")));
+    }
+    if verdict.failures.is_empty() {
+        messages.push(Message::result(format!(
+            "the delays of lab `{name}` stayed in place throughout, and no server crashed"
+        )));
+    }
+    output::print(out, messages)?;
     Ok(out.flush()?)
 }
 

@@ -161,7 +161,9 @@ pub(super) fn run(args: &RejectArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         connections,
         edit,
         end,
-    } = testbed.reject(&rejection, args.duration.time(), command)?;
+    } = args.duration.traffic.start(&mut testbed, |testbed| {
+        Ok(testbed.reject(&rejection, args.duration.time(), command)?)
+    })?;
     if args.drop_open && connections == 0 {
         output::eprint([Message::warning(
             "no such connection is open, so this has no effect",

@@ -1,10 +1,11 @@
-//! The option `--for` of `set`, `partition` and `reject`.
+//! The options `--for` and `--require-traffic` of `set`, `partition` and `reject`.
 
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
 
 use super::hold::MAX_STAY;
+use super::job_options::FaultTrafficArgs;
 use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::message::Message;
@@ -21,6 +22,8 @@ pub(super) struct ChangeDurationArgs {
     /// Return at once, and undo it after this time, as in 10s
     #[arg(id = "stay", long = "for", value_name = "DURATION", value_parser = parse_duration)]
     stay: Option<Duration>,
+    #[command(flatten)]
+    pub(super) traffic: FaultTrafficArgs,
 }
 
 /// Parses the duration of a change. A shorter one could end before all nodes have it.
@@ -42,12 +45,14 @@ impl ChangeDurationArgs {
         regions: &Regions,
         command: Option<&str>,
     ) -> anyhow::Result<(RuleEditOutcome, ChangeEnd)> {
-        Ok(testbed.change_all(ChangeRequest {
+        let request = ChangeRequest {
             changes,
             regions,
             stay: self.stay,
             standalone_command: command.filter(|_| !selection.kube().is_given()),
-        })?)
+        };
+        self.traffic
+            .start(testbed, |testbed| Ok(testbed.change_all(request)?))
     }
 }
 

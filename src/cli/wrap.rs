@@ -11,6 +11,7 @@ use anyhow::{Context, ensure};
 use clap::{ArgGroup, Args};
 use nix::libc::SIGINT;
 
+use super::job_options::{JobCriteriaArgs, conclude};
 use super::matrix::print_note;
 use super::path_options::PathOptions;
 use super::selector_options::SelectorOptions;
@@ -34,6 +35,7 @@ use longhaul_network::timeline::{Timeline, TraceInput};
 use longhaul_replay::loading::wrapped_trace::{self, parse_ends};
 use longhaul_shaping::{BackendChoice, Row};
 use longhaul_testbed::Testbed;
+use longhaul_testbed::evidence::{JobEvidence, judge};
 use longhaul_verify::judgement::queue_note_of;
 
 /// Run a command over a slow or lossy network, including localhost.
@@ -54,7 +56,8 @@ Delay, loss and rate apply to each direction; the side that opens a connection i
 Inside or from a second terminal, `longhaul set --rtt 300ms`, `partition`, `reject 5432` and
 `heal` change the network. Unix sockets are not impaired.
 
-Exit code: the command's own; 127 if it is not found; 2 an input or system error.")]
+Exit code: the command's own; 127 if it is not found; 2 an input or system error, or the command
+passed although delays were missing or late, or a fault or named server met no traffic.")]
 #[command(mut_arg("since", |arg| arg.requires("trace")))]
 #[command(mut_arg("until", |arg| arg.requires("trace")))]
 #[command(mut_arg("up", |arg| arg.help("Bandwidth for all that clients send, such as 1mbit")))]
@@ -86,6 +89,8 @@ pub(super) struct WrapArgs {
     /// Write the command's packets to a pcap file
     #[arg(long, value_name = "FILE")]
     capture: Option<PathBuf>,
+    #[command(flatten)]
+    criteria: JobCriteriaArgs,
     /// Program and its arguments, after `--` [default: $SHELL]
     #[arg(trailing_var_arg = true, value_name = "COMMAND")]
     command: Vec<OsString>,
@@ -112,6 +117,10 @@ fn queue_note(scope: &NameScope, rows: &[Row]) -> Option<Message> {
 }
 
 impl WrapArgs {
+    fn has_impairments(&self) -> bool {
+        !self.options.is_empty() || self.trace.is_some() || self.between.is_some()
+    }
+
     fn timeline(&self, file: &Path, scope: &NameScope) -> anyhow::Result<Timeline> {
         let text;
         let recording = open_regular_file(file).and_then(TraceInput::from_recording);
@@ -256,7 +265,7 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
             .filter_map(|port| args.selectors.outer_port_warning(*port)),
     );
     output::eprint(network.warnings().iter().map(Message::warning));
-    if args.options.is_empty() && args.trace.is_none() && args.between.is_none() {
+    if !args.has_impairments() {
         output::eprint(misplaced_option(&args.command));
     }
     run_command(args, lab, network, &signals)
@@ -307,22 +316,29 @@ fn run_command(
         ))]);
     });
     let is_interrupted = status.signal() == Some(SIGINT) || status.code() == Some(128 + SIGINT);
-    match finished {
-        Ok(summary) => output::eprint(summary_lines(&summary, is_interrupted)),
-        // A command that has passed may have done so without its impairments.
-        Err(error) if status.success() => {
-            anyhow::bail!("the network failed while the command was running: {error}")
+    let mut evidence = match finished {
+        Ok(mut summary) => {
+            if !args.has_impairments() {
+                summary.excuse_without_impairments();
+            }
+            output::eprint(summary_lines(&summary, is_interrupted));
+            summary.evidence
         }
-        Err(error) => output::eprint([Message::warning(format!(
-            "the network failed while the command was running: {error}"
-        ))]),
-    }
+        Err(error) => JobEvidence {
+            breakdown: Some(error.to_string()),
+            ..JobEvidence::default()
+        },
+    };
     drop(lab);
-    SignalForwarder::die_like(status);
+    if is_interrupted {
+        evidence.idle_servers.clear();
+    }
+
     let code = status
         .code()
         .or_else(|| status.signal().map(|signal| 128 + signal));
-    Ok(ExitCode::from(
-        code.and_then(|code| u8::try_from(code).ok()).unwrap_or(2),
-    ))
+    let code = code.and_then(|code| u8::try_from(code).ok()).unwrap_or(2);
+    let code = conclude(&judge(&evidence, args.criteria.criteria()), code);
+    SignalForwarder::die_like(status);
+    Ok(ExitCode::from(code))
 }

@@ -111,7 +111,6 @@ pub(super) fn start_remedy(program: &OsStr, error: &std::io::Error) -> &'static 
 pub(super) fn summary_lines(summary: &WrapSummary, is_interrupted: bool) -> Vec<Message> {
     let mut messages: Vec<_> = summary.warnings.iter().map(Message::warning).collect();
     messages.extend(summary.notes.iter().map(Message::note));
-    messages.extend(summary.lateness.warning());
     let is_idle =
         summary.impaired == Some([0, 0]) && summary.carried == 0 && summary.spared.is_empty();
     if !(is_interrupted && is_idle) {

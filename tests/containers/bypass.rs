@@ -14,7 +14,7 @@ const WEB: &str = "shop-web-1";
 fn begin(engine: &Engine, options: &str) -> Child {
     let _ = fs::remove_file(engine.path("end"));
     let args = format!(
-        "ci --compose compose.yaml --matrix regions.csv --split-rtt halves --tolerance 0%,50ms {options} -- sh -c"
+        "ci --compose compose.yaml --matrix regions.csv --split-rtt halves --tolerance 0%,50ms --require-traffic=no {options} -- sh -c"
     );
     let mut args: Vec<&str> = args.split_whitespace().collect();
     args.push("echo runs; while [ -e up ] && [ ! -e end ]; do sleep 0.1; done");

@@ -93,7 +93,8 @@ fn ci_returns_test_exit_code() {
         assert_eq!(out, "tested\n");
         assert!(engine.path("up").exists());
         fs::remove_file(engine.path("up")).unwrap();
-        assert_exit(&ci(&["ping", "-c", "1", "127.0.0.1"]), 0);
+        let (_, error) = assert_exit(&ci(&["ping", "-c", "1", "127.0.0.1"]), 2);
+        assert!(error.contains("error: no packet was delayed"), "{error}");
         assert!(!engine.path("up").exists());
         let (_, error) = assert_exit(&ci(&["./no-such-program"]), 2);
         assert!(error.contains("run ./no-such-program"), "{error}");
@@ -129,7 +130,7 @@ fn set_and_replay_accept_regions() {
 fn ci_requires_regions_and_ignores_earlier_failures() {
     in_own_namespaces(|| {
         let mut engine = shop();
-        let ci = "ci --matrix regions.csv --split-rtt halves -- true";
+        let ci = "ci --matrix regions.csv --split-rtt halves --require-traffic=no -- true";
         let job = |region| [(PROJECT, "shop"), (SERVICE, "job"), (REGION, region)];
         engine.start("job", "10.77.0.8", &job(""));
         let output = run(&engine, ci, 2);

@@ -21,7 +21,7 @@ DB=$(docker inspect --format '{{range .NetworkSettings.Networks}}{{.IPAddress}}{
 export DB
 echo '0 65535' > /proc/sys/net/ipv4/ping_group_range
 
-ci 0 --user nobody --host-region eu --timeline day.yaml --timeout 2m -- bash -exc '
+ci 0 --require-traffic=no --user nobody --host-region eu --timeline day.yaml --timeout 2m -- bash -exc '
     ./longhaul set host db --delay +100ms
     until ping -c 1 "$DB" | grep "time=4[0-9][0-9] "; do :; done
     ./longhaul partition later db

@@ -13,7 +13,7 @@ tar --directory image --create . | docker import --change 'CMD ["redis-server", 
 # The guide's recipe. The image of the reaper would need a registry.
 cp "$SOURCE/tests/containers/test_cache.py" .
 TESTCONTAINERS_RYUK_DISABLED=true TESTCONTAINERS_HOST_OVERRIDE=127.0.0.1 TESTCONTAINERS_CONNECTION_MODE=docker_host \
-    ci 0 --host-region eu --default-region us --require-traffic -- \
+    ci 0 --host-region eu --default-region us -- \
     env "PYTHONPATH=$PACKAGES:$SOURCE/clients/python" /usr/bin/python3 -B -m pytest -p pytest_longhaul.plugin test_cache.py
 said '`partition between host and all others` affected'
 
@@ -42,7 +42,7 @@ def test_db(docker_services, lab):
     with lab.partition("db"), pytest.raises(redis.TimeoutError):
         db.ping()
 END
-ci 0 --compose tests/docker-compose.yml --host-region eu --require-traffic -- \
+ci 0 --compose tests/docker-compose.yml --host-region eu -- \
     env -u LONGHAUL_PROJECT -u LONGHAUL_HOLDER -u LONGHAUL_LAB "PYTHONPATH=$PACKAGES:$SOURCE/clients/python" \
     /usr/bin/python3 -B -m pytest -p pytest_longhaul.plugin --rootdir . tests
 is_down
@@ -115,6 +115,6 @@ printf '#!/bin/sh\ndocker-compose "$@" || true\n' > docker-compose
 chmod +x docker-compose
 ci 2 -- ./docker-compose run --rm -T db sh -c 'sleep 1; exit 3'
 said 'of service `db`, ended with exit code 3'
-ci 0 -- sh -c '! docker-compose run --rm -T db sh -c "sleep 1; exit 3"'
+ci 0 --require-traffic=no -- sh -c '! docker-compose run --rm -T db sh -c "sleep 1; exit 3"'
 said 'warning: the test exited with 0, but'
 echo "done"

@@ -1,4 +1,4 @@
-//! Tests of `longhaul ci --lab`, and of the warnings of `lab run`.
+//! Tests of `longhaul ci --lab`, and of the findings of `lab run`.
 
 use std::fs;
 
@@ -86,7 +86,7 @@ fn gaps_and_crashes_fail_a_passing_test() {
         job.junit
     );
 
-    let warnings = user.fail(
+    let errors = user.fail(
         &[
             "lab",
             "run",
@@ -96,13 +96,11 @@ fn gaps_and_crashes_fail_a_passing_test() {
             "-ec",
             &format!("{gap}; {CRASH}"),
         ],
-        0,
+        2,
     );
-    assert!(warnings.contains("`a` has lost its delays"), "{warnings}");
-    assert!(
-        warnings.contains("warning: program `db` on `b`"),
-        "{warnings}"
-    );
+    for finding in ["` has lost its delays", "program `db` on `b`"] {
+        assert!(errors.contains(finding), "{errors}");
+    }
 }
 
 #[test]
@@ -148,6 +146,11 @@ fn timeline_is_played_and_recorded() {
         "{}",
         job.stderr
     );
+
+    user.write("late.csv", "time,from,to,delay\n0,a,b,20\n900,a,b,90\n");
+    let job = ci(&user, "net.csv --on a --timeline late.csv", script, 2);
+    let finding = "`timeline changes` met no traffic";
+    assert!(job.stderr.contains(finding), "{}", job.stderr);
 }
 
 #[test]
@@ -156,7 +159,10 @@ fn faults_report_their_packets_and_may_require_some() {
     let user = User::all().pop().unwrap();
     write_lab(&user);
     let script = "./longhaul set a b --delay +1ms --loss 0%; ping -c 2 -i 0.2 b; ./longhaul partition a; ./longhaul heal";
-    for (option, code, element) in [("", 0, "skipped"), (" --require-traffic", 2, "failure")] {
+    for (option, code, element) in [
+        (" --require-traffic=no", 0, "skipped"),
+        (" --require-traffic", 2, "failure"),
+    ] {
         let job = ci(&user, &format!("net.csv --on a{option}"), script, code);
         let packets: Vec<_> = job.summary["faults"]
             .as_array()
@@ -167,7 +173,7 @@ fn faults_report_their_packets_and_may_require_some() {
         assert_eq!(packets, [2, 0], "{}", job.stderr);
         assert!(
             job.stderr
-                .contains("warning: `partition between a and all others` met no traffic")
+                .contains("`partition between a and all others` met no traffic")
         );
         assert!(
             job.junit.contains("affected 2 packets")
@@ -212,7 +218,7 @@ for action in pause kill kill; do ./longhaul lab $action db --on b; done";
             ][..],
         ),
     ] {
-        let job = ci(&user, &format!("{options} --require-traffic"), script, 2);
+        let job = ci(&user, options, script, 2);
         let faults = job.summary["faults"].as_array().unwrap();
         assert_eq!(faults.len(), expected.len(), "{}", job.stderr);
         assert!(faults.iter().all(|fault| fault["command"] != "set"));
@@ -238,7 +244,7 @@ udp.sendto(b'', ('10.77.255.255', 9))",
             "for change in '--rate 1kbit' '--rate none' '--delay 500ms' '--delay 9ms --for 9m'
 do ./longhaul set a b $change; done; python3 send.py
 ./longhaul set a b --loss 100%; ./longhaul set a b --jitter 2ms; python3 send.py";
-        let job = ci(&user, "net.csv --on a --require-traffic", script, 2);
+        let job = ci(&user, "net.csv --on a", script, 2);
         for part in [
             "1kbit` met no traffic",
             "500ms` met no traffic",
@@ -275,7 +281,7 @@ fn counts_take_the_loss_in_the_file_into_account() {
         let script = format!(
             "for change in {changes}; do ./longhaul set a b $change; done; ping -c 1 -W 1 b || true"
         );
-        let job = ci(&user, "lossy.yaml --on a --require-traffic", &script, code);
+        let job = ci(&user, "lossy.yaml --on a", &script, code);
         assert!(job.junit.contains(expected), "{expected}: {}", job.junit);
     }
 }
@@ -301,7 +307,10 @@ fn job_is_recognised_without_the_environment() {
     let user = User::all().pop().unwrap();
     write_lab(&user);
     let script = "env -u LONGHAUL_LAB ./longhaul lab list --json";
-    let list: Value = ci(&user, "net.csv", script, 0).stdout.parse().unwrap();
+    let list: Value = ci(&user, "net.csv --require-traffic=no", script, 0)
+        .stdout
+        .parse()
+        .unwrap();
     assert!(list["job"]["lab"].as_str().unwrap().starts_with("run-"));
 }
 

@@ -207,7 +207,11 @@ printf 'def test_typo(lab):\n    lab.partition(only=6397).end()\n' > test_typo.p
     assert!(output.status.success(), "{}", describe(&output));
 
     let printed = String::from_utf8_lossy(&output.stdout);
-    assert_shown("docs/guides/test-runners.md", "longhaul wrap", &printed);
+    assert_shown(
+        "docs/guides/test-runners.md",
+        "longhaul wrap --only",
+        &printed,
+    );
     let page = include_str!("../../docs/guides/test-runners.md");
     assert!(page.contains(include_str!("../../clients/python/wrap/test_cache.py")));
     let idle = "`partition between client and all others for tcp:6397,udp:6397` met no traffic";

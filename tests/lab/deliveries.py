@@ -15,6 +15,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+TOLERANCE = "--tolerance=100%,1min"
 FAR = "203.0.113.2"
 SIZES = [0, 1, 1400, 10_000, 300_000]
 DATAGRAMS = [1, 1472, 1473, 2000, 8000, 60_000]
@@ -155,11 +156,11 @@ def compare(place, seed):
     me = f"{sys.executable} {sys.argv[0]}"
     on_node = "./longhaul lab exec {} -- ".format
     serving, waiting = f"{me} serve {port}", f"{me} await {port} {seed}"
-    wrap = ["./longhaul", "wrap", "--rtt", "20ms", "--", "sh", "-ec"]
+    wrap = ["./longhaul", "wrap", "--rtt", "20ms", TOLERANCE, "--", "sh", "-ec"]
     if place == "lab":
         sending = f"{on_node('client')}{me} send 10.77.0.2 {port} {seed}"
         script = f"{on_node('server')}{serving} & {sending}; {waiting}"
-        argv = ["./longhaul", "lab", "run", "net.csv", "--", "sh", "-ec", script]
+        argv = ["./longhaul", "lab", "run", "net.csv", TOLERANCE, "--", "sh", "-ec", script]
     elif place == "inside":
         sending = f"{me} send 127.0.0.1 {port} {seed}"
         argv = [*wrap, f"{serving} & trap 'kill $!; wait' EXIT; {sending}; {waiting}"]

@@ -1,4 +1,4 @@
-//! Tests of the note on late packets. Pausing a lab's delay lines stands in for a busy machine.
+//! Tests of the warning on late packets. Pausing a lab's delay lines stands in for a busy machine.
 
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::ExitStatusExt;
@@ -17,7 +17,7 @@ use super::user::{User, describe};
 const NOTE: &str = "packets were late, by ";
 
 /// Sends 60 packets in over a second between two lines of input, and awaits their arrival.
-const SENDER: &str = "
+pub(super) const SENDER: &str = "
 import socket, sys, time
 target = (socket.gethostbyname(sys.argv[1]), 9)
 sender = socket.socket(type=socket.SOCK_DGRAM)
@@ -71,19 +71,21 @@ fn signal_lines(user: &User, signal: Signal) {
     }
 }
 
-/// Runs the sender under a longhaul command, and pauses the lines while it sends.
-fn overload(user: &User, command: &str, target: &str) -> Output {
-    let mut child = start(
-        user,
-        &format!("{command} -- /usr/bin/python3 send.py {target}"),
-    );
+/// Pauses the lines while a `child` that runs [`SENDER`] sends.
+pub(super) fn pause_lines_while_sending(user: &User, child: &mut Child) {
     for (line, signal) in [("ready", Signal::SIGSTOP), ("sent", Signal::SIGCONT)] {
-        await_line(&mut child, line);
+        await_line(child, line);
         signal_lines(user, signal);
         child.stdin.as_mut().unwrap().write_all(b"\n").unwrap();
     }
+}
+
+/// Runs the sender under a longhaul command, which must exit with `code`.
+fn overload(user: &User, command: &str, code: i32) -> Output {
+    let mut child = start(user, &format!("{command} -- /usr/bin/python3 send.py n2"));
+    pause_lines_while_sending(user, &mut child);
     let output = child.wait_with_output().unwrap();
-    assert!(output.status.success(), "{}", describe(&output));
+    assert_eq!(output.status.code(), Some(code), "{}", describe(&output));
     output
 }
 
@@ -118,7 +120,7 @@ fn late_packets_are_reported_until_the_lab_is_down() {
         let user = user();
         let mut lab = lab_up(&user, line);
         assert!(!user.succeed(&["status"]).contains(NOTE));
-        overload(&user, "lab exec n1", "n2");
+        overload(&user, "lab exec n1", 0);
         assert_note(&user.run(&["status"]));
         user.succeed(&["clear"]);
         assert_counts(&user.succeed(&["status", "--json"]));
@@ -132,7 +134,7 @@ fn attached_lab_reports_late_packets_and_dies_of_its_signal() {
     skip_without_namespaces!();
     let user = user();
     let lab = lab_up(&user, "per-node");
-    overload(&user, "lab exec n1", "n2");
+    overload(&user, "lab exec n1", 0);
     kill(Pid::from_raw(lab.id().cast_signed()), Signal::SIGTERM).unwrap();
     let output = lab.wait_with_output().unwrap();
     assert_note(&output);
@@ -140,10 +142,10 @@ fn attached_lab_reports_late_packets_and_dies_of_its_signal() {
 }
 
 #[test]
-fn lab_run_reports_late_packets() {
+fn lab_run_only_reports_lateness_within_its_tolerance() {
     skip_without_namespaces!();
-    let command = "lab run net.csv --backend userspace -- ./longhaul lab exec n1";
-    assert_note(&overload(&user(), command, "n2"));
+    let command = "lab run net.csv --backend userspace --tolerance 1min -- ./longhaul lab exec n1";
+    assert_note(&overload(&user(), command, 0));
 }
 
 #[test]
@@ -156,8 +158,10 @@ fn ci_reports_late_packets_of_a_downlink() {
         "apiVersion: longhaul/v1\nmatrix: net.csv\nnodes: {n2: {down: 1gbit}}\n",
     );
     let command = "ci --output out --probes 5 --tolerance 0%,19ms --lab net.yaml --on n1";
-    assert_note(&overload(&user, command, "n2"));
-    assert_counts(&std::fs::read_to_string(user.folder().join("out/ci.json")).unwrap());
+    assert_note(&overload(&user, command, 2));
+    let read = |name| std::fs::read_to_string(user.folder().join("out").join(name)).unwrap();
+    assert_counts(&read("ci.json"));
+    assert!(read("junit.xml").contains("hold during the test\"><failure"));
 }
 
 #[test]

@@ -36,5 +36,6 @@ mod until_eof;
 mod user;
 mod verbose;
 mod verify;
+mod void_jobs;
 mod wrap;
 mod wrap_faults;

@@ -48,7 +48,8 @@ fn on_machine(user: &User, change: &str, script: &str) -> Output {
 fn assert_passes_on_node(change: &str, check: &str) {
     let user = prepared_user();
     user.write("check", check);
-    let script = "./longhaul lab run net.csv -- ./longhaul lab exec a -- sh check
+    let script =
+        "./longhaul lab run net.csv --require-traffic=no -- ./longhaul lab exec a -- sh check
         ./longhaul run plan.yaml --output out\n./longhaul doctor -v";
     let output = on_machine(&user, change, script);
     assert!(output.status.success(), "{}", describe(&output));
@@ -78,7 +79,7 @@ fn running_programs_keep_names_when_the_hosts_file_is_replaced() {
     );
     user.write("check", &check);
     let script = "mkfifo ask replaced
-        for command in 'lab run net.csv -- ./longhaul lab exec a -- sh check' 'run plan.yaml'; do
+        for command in 'lab run net.csv --require-traffic=no -- ./longhaul lab exec a -- sh check' 'run plan.yaml'; do
             timeout 100 sh -c 'cat ask; sed -i 1p /etc/hosts; echo > replaced
                 cat ask; cp /etc/hosts old; rm /etc/hosts; echo > replaced; cp old /etc/hosts' &
             ./longhaul $command; wait $!
@@ -113,7 +114,7 @@ fn doctor_fails_if_names_do_not_resolve() {
     let printed = String::from_utf8_lossy(&output.stdout);
     assert!(printed.contains("needs a file /etc/hosts"), "{printed}");
 
-    let script = "./longhaul lab run net.csv -- true 2>&1";
+    let script = "./longhaul lab run net.csv --require-traffic=no -- true 2>&1";
     let output = on_machine(&prepared_user(), "rm /etc/hosts", script);
     let printed = String::from_utf8_lossy(&output.stdout);
     assert!(printed.contains("names do not resolve"), "{printed}");
@@ -127,7 +128,7 @@ fn nodes_are_exempt_from_an_inherited_proxy() {
     let check = "echo $no_proxy | grep '^.corp,.*,b,' && echo $NO_PROXY | grep 10.77.0.2";
     assert_passes_on_node(change, check);
 
-    let script = "./longhaul lab run lab.yaml -- ./longhaul lab exec a -- \
+    let script = "./longhaul lab run lab.yaml --require-traffic=no -- ./longhaul lab exec a -- \
                   curl --fail --max-time 20 http://b/ http://n2/ http://10.77.0.2/";
     let output = on_machine(&prepared_user(), change, script);
     assert!(output.status.success(), "{}", describe(&output));

@@ -29,7 +29,7 @@ state() { ip -o link show | cut -d : -f 2; ip -4 address; ip route; nft list rul
 state > before
 if [ "$3" = select ]; then
   for selector in --only=81 --except=203.0.113.2:80; do
-    $as_user "$longhaul" wrap "$selector" --loss 100% -- curl -s --max-time 30 http://203.0.113.2/
+    $as_user "$longhaul" wrap "$selector" --require-traffic=no --loss 100% -- curl -s --max-time 30 http://203.0.113.2/
   done
   $as_user "$longhaul" wrap --only 203.0.113.2 --loss 100% -- curl -s --max-time 1 http://203.0.113.2/ 2> notes || echo "code $?"
   grep 'met no packet' notes || true

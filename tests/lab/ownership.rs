@@ -37,7 +37,16 @@ fn new_files_belong_to_the_requested_user_or_to_an_ordinary_caller() {
         write_lab(&user);
         let script = "./longhaul lab exec --user nobody a -- touch open/name &&
             ./longhaul lab exec --user 4712 a -- touch open/number";
-        user.succeed(&["lab", "run", "lab.yaml", "--", "sh", "-c", script]);
+        user.succeed(&[
+            "lab",
+            "run",
+            "lab.yaml",
+            "--require-traffic=no",
+            "--",
+            "sh",
+            "-c",
+            script,
+        ]);
         user.succeed(&["wrap", "--rtt", "1ms", "--", "touch", "open/wrapped"]);
         let caller = owner(&user, ".");
         assert_eq!(owner(&user, "open/wrapped"), caller);
@@ -62,7 +71,8 @@ fn other_user_has_none_of_the_rights_of_root() {
     root.write("net.csv", MATRIX);
     fs::set_permissions(root.write("secret", "x"), Permissions::from_mode(0o660)).unwrap();
     let script = "! cat secret && ! ./longhaul clear && ! ip link set eth0 down && echo refused";
-    let command = "lab run net.csv -- ./longhaul lab exec --user nobody a -- sh -c";
+    let command =
+        "lab run net.csv --require-traffic=no -- ./longhaul lab exec --user nobody a -- sh -c";
     let arguments: Vec<&str> = command.split(' ').chain([script]).collect();
     assert_eq!(root.succeed(&arguments), "refused\n");
 }

@@ -23,7 +23,7 @@ def start(*command):
 
 
 def wrap(options, files=1024):
-    command = f"prlimit --nofile={files} ./longhaul wrap {options} --".split()
+    command = f"prlimit --nofile={files} ./longhaul wrap --tolerance=100%,1min {options} --".split()
     return start(*command, sys.executable, "-u", sys.argv[0], sys.argv[1] + "_inside")
 
 

@@ -40,7 +40,16 @@ fn wrap_finds_its_lab_without_the_variables_of_a_login() {
     let user = User::all().pop().unwrap();
     let output = user
         .command_for("./longhaul")
-        .args(["wrap", "--rtt", "2ms", "--", "./longhaul", "reject", "6379"])
+        .args([
+            "wrap",
+            "--rtt",
+            "2ms",
+            "--",
+            "./longhaul",
+            "reject",
+            "6379",
+            "--require-traffic=no",
+        ])
         .env_remove("LONGHAUL_RUNTIME_DIR")
         .output()
         .unwrap();

@@ -1,8 +1,5 @@
 //! Shared links in real time. `virtual_links.rs` has the tests that need exact times.
 
-use std::process::Stdio;
-use std::time::{Duration, Instant};
-
 use longhaul_harness::shaping;
 use serde_json::Value;
 
@@ -12,7 +9,12 @@ use super::traffic::{
 use super::user::{User, describe};
 
 fn streams(user: &User, network: &str, body: &str) -> Vec<Value> {
-    results(user, user.command(&["lab", "run"]), network, body)
+    results(
+        user,
+        user.command(&["lab", "run", "--tolerance=1s"]),
+        network,
+        body,
+    )
 }
 
 #[test]
@@ -45,27 +47,16 @@ fn full_fifo_delays_all_pairs_in_its_direction() {
 fn verify_names_a_link_whose_senders_have_a_queue_each() {
     let user = User::all().pop().unwrap();
     user.write("links.yaml", FIFO);
-    let verify = [
+    user.succeed(&["lab", "up", "links.yaml", "--detach"]);
+    user.succeed(&["apply", "--unshared", "links.yaml"]);
+    let output = user.run(&[
+        "lab",
         "verify",
         "links.yaml",
-        "--name",
-        "planted",
-        "--probes",
-        "20",
-        "--interval",
-        "60ms",
-    ];
-    let verify = user
-        .command(&verify)
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while !describe(&user.run(&["status", "--name", "planted"])).contains("link wire") {
-        assert!(Instant::now() < deadline, "the links were not applied");
-    }
-    user.succeed(&["apply", "--name", "planted", "--unshared", "links.yaml"]);
-    let output = verify.wait_with_output().unwrap();
+        "--probes=20",
+        "--interval=60ms",
+    ]);
+    user.succeed(&["lab", "down"]);
     let text = describe(&output);
     assert_eq!(output.status.code(), Some(1), "{text}");
     assert!(

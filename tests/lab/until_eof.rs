@@ -180,7 +180,8 @@ fn planned_faults_take_effect_and_are_no_findings() {
         assert_eq!(lab.ask("b count"), "3\n");
 
         lab.shell(
-            "longhaul set a b --loss 100%; longhaul set --clear; longhaul partition a; longhaul heal; longhaul lab reject b; longhaul apply net.csv",
+            "idle=--require-traffic=no; longhaul set a b --loss 100% $idle; longhaul set --clear
+            longhaul partition a $idle; longhaul heal; longhaul lab reject b $idle; longhaul apply net.csv",
             0,
         );
         lab.shell("longhaul lab exec b -- ip link set eth0 down", 0);
@@ -207,13 +208,14 @@ fn repaired_gaps_are_findings() {
             "longhaul lab exec b -- tc qdisc del dev eth0 clsact; longhaul apply net.csv",
             "`b` no longer matches its configured delays",
         ),
-        ("longhaul lab down", "cannot check the lab"),
+        ("longhaul lab down", "the network failed during the test"),
     ] {
         let lab = Session::start(&user, "net.csv");
         lab.shell(script, 0);
         let findings = lab.end().join("\n");
         assert!(findings.contains(expected), "{script}: {findings}");
     }
+    bystander.shell("longhaul lab exec a -- ping -c 1 b", 0);
     assert_eq!(bystander.end(), [""; 0]);
 }
 

@@ -88,11 +88,11 @@ fn children_and_phases_are_logged_without_secrets() {
     for (command, expected) in [
         ("-vvv wrap --rtt 1ms -- true hunter2", ended),
         (
-            "-vvv lab run lab.yaml -- true",
+            "-vvv lab run lab.yaml --require-traffic=no -- true",
             &["program{name=", "started: longhaul "],
         ),
         (
-            "-vvv lab run net.csv -- ./longhaul lab exec -vvv a -- true hunter2",
+            "-vvv lab run net.csv --require-traffic=no -- ./longhaul lab exec -vvv a -- true hunter2",
             ended,
         ),
         (

@@ -70,7 +70,7 @@ fn script(user: &User, options: &[&str], script: &str, code: i32) -> [String; 2]
     run(
         user,
         &[
-            &["lab", "run", "net.csv"],
+            &["lab", "run", "net.csv", "--require-traffic=no"],
             options,
             &["--", "sh", "-ec", script],
         ]

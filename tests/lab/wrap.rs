@@ -34,8 +34,9 @@ pub(super) fn on_own_machine(body: impl Fn(&User)) {
     });
 }
 
+/// Returns a `wrap` whose exit code is that of `command`. `void_jobs.rs` tests the verdict.
 fn wrap(user: &User, options: &str, command: &[&str]) -> Command {
-    let mut wrap = user.command(&["wrap"]);
+    let mut wrap = user.command(&["wrap", "--require-traffic=no", "--tolerance=100%,1min"]);
     wrap.args(options.split_whitespace())
         .arg("--")
         .args(command);
@@ -279,16 +280,18 @@ fn command_keeps_its_surroundings_and_exit_status() {
         assert_eq!(inside, outputs(plain).0);
         assert!(notes.contains("warning: no packet was impaired"), "{notes}");
         for (script, expected) in [
-            (
-                "ping -c 1 127.0.0.1; ./longhaul clear",
-                "the delays were cleared before",
-            ),
             ("sleep 5 > /dev/null 2>&1 &", " (pid "),
             ("./longhaul wrap -- true", "inside another `wrap`"),
         ] {
             let (_, notes) = outputs(wrap(user, "--rtt 2ms", &["sh", "-c", script]));
             assert!(notes.contains(expected), "{script}: {notes}");
         }
+        let cleared = wrap(user, "--rtt 2ms", &["./longhaul", "clear"]).output();
+        let printed = describe(&cleared.unwrap());
+        assert!(
+            printed.contains("the delays were cleared before"),
+            "{printed}"
+        );
         for (command, code) in [(&["sh", "-c", "exit 7"][..], 7), (&["./missing"], 127)] {
             assert_eq!(
                 wrap(user, "", command).output().unwrap().status.code(),

@@ -149,7 +149,8 @@ def machine(scenario, *options):
     serve(PORT)
     with open("daemon", "w") as file:
         file.write(str(serve(0)))
-    longhaul("wrap", *options, "--", sys.executable, __file__, scenario)
+    # The scenarios compare the counts of their faults, and some expect none.
+    longhaul("wrap", "--require-traffic=no", "--tolerance=1min", *options, "--", sys.executable, __file__, scenario)
 
 
 globals()[sys.argv[1]](*sys.argv[2:])

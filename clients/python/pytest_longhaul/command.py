@@ -134,10 +134,10 @@ class Server:
         code = self._process.wait()
         raise LonghaulError(self.errors() or f"longhaul exited with code {code}")
 
-    def ask(self) -> Any:
-        """Sends an empty line and returns the answer."""
+    def ask(self, line: str) -> Any:
+        """Sends a line and returns the answer."""
         with contextlib.suppress(ConnectionError):
-            self._socket.sendall(b"\n")
+            self._socket.sendall(f"{line}\n".encode())
         return self.read()
 
     def errors(self) -> str:

@@ -8,7 +8,7 @@ import os
 import secrets
 import subprocess
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import Any, ClassVar
 
 from .command import LonghaulError, Server, enclosing_lab, find_program, is_in_project
 
@@ -25,6 +25,9 @@ open_labs: list[Lab] = []
 
 new_evidence: list[dict[str, Any]] = []
 """The records of faults that the plugin has yet to judge."""
+
+new_idle: list[str] = []
+"""The findings of labs whose delays met no traffic."""
 
 new_warnings: list[str] = []
 
@@ -57,7 +60,13 @@ class Fault:
 
 
 class Lab:
-    """An emulated network with the programs of its file, or the containers of a job."""
+    """An emulated network with the programs of its file, or the containers of a job.
+
+    A test fails if one of its faults meets no traffic, unless that has `require_traffic=False`.
+    """
+
+    requires_traffic: ClassVar[bool] = True
+    """False with `--longhaul-require-traffic=no`."""
 
     def __init__(self, file: str | os.PathLike[str] | None, *options: str) -> None:
         """Starts a lab, with `options` for `longhaul lab up`.
@@ -76,6 +85,8 @@ class Lab:
         self._judged: frozenset[int] = frozenset()
         self._source = (file and os.path.realpath(file), options)
         self._reported: list[str] = []
+        self._counts_faults = True
+        self._excuses_idle = False
         self.name = outer = enclosing_lab()
         self._is_project = file is None and not outer and is_in_project()
         if file is not None:
@@ -99,6 +110,7 @@ class Lab:
             status = self._status()
             self.name = outer or status["testbed"]
             self._judged = frozenset(range(len(status.get("faults", []))))
+            self._counts_faults = "faults" in status
         else:
             raise LonghaulError("LONGHAUL_LAB is not set; name a lab file, or use `longhaul wrap`")
         open_labs.append(self)
@@ -132,6 +144,7 @@ class Lab:
         one_way: bool = False,
         only: Ports | None = None,
         hang: bool = False,
+        require_traffic: bool = True,
     ) -> Fault:
         """Drops the packets between `a` and `b`, or between `a` and all other nodes.
 
@@ -142,7 +155,7 @@ class Lab:
         sides = [_join(side) for side in (a, b) if side is not None]
         sides = [*sides, "--one-way"] if one_way else sorted(sides)
         argv = ["partition", *sides, *_only(only), *(["--hang"] if hang else [])]
-        return self._cause(argv, [*argv, "--clear"])
+        return self._cause(argv, require_traffic)
 
     def heal(self) -> None:
         """Ends all partitions and rejections."""
@@ -156,6 +169,7 @@ class Lab:
         *,
         both: bool = False,
         only: Ports | None = None,
+        require_traffic: bool = True,
         **fields: str,
     ) -> Fault:
         """Changes paths as `longhaul set` does, such as with `delay="+50ms"` or `loss="1%"`.
@@ -168,7 +182,7 @@ class Lab:
         paths = [*ends, *(["--both"] if both else []), *_only(only)]
         options = [f"--{name.replace('_', '-')}={value}" for name, value in fields.items()]
         tag = f"--tag={secrets.randbits(52)}"
-        self.call("set", *paths, *options, tag)
+        self.call("set", *paths, *options, *self._traffic_option(require_traffic), tag)
         return self._track(lambda: self.call("set", "--clear", tag))
 
     def reject(
@@ -178,6 +192,7 @@ class Lab:
         *,
         source: str | None = None,
         drop_open: bool = False,
+        require_traffic: bool = True,
     ) -> Fault:
         """Resets the TCP connections to a node, or to a port of any server, and refuses new ones.
 
@@ -185,24 +200,30 @@ class Lab:
         """
         target = str(node) if port is None else f"{node}:{port}"
         argv = ["reject", target, *_option("client", source), *(["--drop-open"] if drop_open else [])]
-        return self._cause(argv, [*argv, "--clear"])
+        return self._cause(argv, require_traffic)
 
-    def kill(self, program: str, *, on: Iterable[str] | None = None) -> Fault:
+    def kill(
+        self, program: str, *, on: Iterable[str] | None = None, require_traffic: bool = True
+    ) -> Fault:
         """Kills a program of the lab file. Ending the fault starts it again."""
-        return self._control(program, on, "kill", "killed", "restart")
+        return self._control(program, on, ("kill", "killed", "restart"), require_traffic)
 
-    def stop(self, program: str, *, on: Iterable[str] | None = None) -> Fault:
+    def stop(
+        self, program: str, *, on: Iterable[str] | None = None, require_traffic: bool = True
+    ) -> Fault:
         """Sends SIGTERM to a program, and waits for its exit. Ending the fault starts it again."""
-        return self._control(program, on, "stop", "stopped", "restart")
+        return self._control(program, on, ("stop", "stopped", "restart"), require_traffic)
 
     def restart(self, program: str, *, on: Iterable[str] | None = None) -> None:
         """Starts a program again, and waits until it is ready."""
         self._require_lab()
         self.call("lab", "restart", program, *_option("on", on))
 
-    def pause(self, program: str, *, on: Iterable[str] | None = None) -> Fault:
+    def pause(
+        self, program: str, *, on: Iterable[str] | None = None, require_traffic: bool = True
+    ) -> Fault:
         """Freezes a program. Ending the fault resumes it."""
-        return self._control(program, on, "pause", "paused", "resume")
+        return self._control(program, on, ("pause", "paused", "resume"), require_traffic)
 
     def resume(self, program: str, *, on: Iterable[str] | None = None) -> None:
         """Continues a paused program."""
@@ -217,6 +238,16 @@ class Lab:
         if nodes is None and self._holder is not None:
             raise NeedsWrapError("or name the nodes of its faults")
 
+    def _traffic_option(self, require_traffic: bool) -> list[str]:
+        if not (require_traffic and self.requires_traffic):
+            return ["--require-traffic=no"]
+        if not self._counts_faults:
+            raise LonghaulError(
+                f"lab `{self.name}` cannot show that a fault meets traffic; run pytest with "
+                "`longhaul ci --lab`, `lab run` or `wrap`, or add --longhaul-require-traffic=no"
+            )
+        return []
+
     def _track(self, undo: Callable[[], object], *, needs_network: bool = False) -> Fault:
         fault = Fault(undo)
         # A program may become ready only after the network's faults have ended.
@@ -229,25 +260,30 @@ class Lab:
             for fault in self._caused:
                 fault.end()
 
-    def _cause(self, start: list[str], end: list[str]) -> Fault:
+    def _cause(self, start: list[str], require_traffic: bool) -> Fault:
         """Starts a fault that lasts until the last of all equal faults has ended."""
-        self.call(*start)
+        self.call(*start, *self._traffic_option(require_traffic))
         token = object()
         self._faults[token] = start
 
         def undo() -> None:
             if self._faults.pop(token, None) and start not in self._faults.values():
-                self.call(*end)
+                self.call(*start, "--clear")
 
         return self._track(undo)
 
     def _control(
-        self, program: str, on: Iterable[str] | None, verb: str, state: str, undo_verb: str
+        self,
+        program: str,
+        on: Iterable[str] | None,
+        words: tuple[str, str, str],
+        require_traffic: bool,
     ) -> Fault:
-        """Puts a program into `state`. The end affects only instances that this call put there."""
+        """Puts a program into a state. The end affects only instances that this call put there."""
+        verb, state, undo_verb = words
         self._require_lab()
         before = self._nodes_in_state(program, state)
-        self.call("lab", verb, program, *_option("on", on))
+        self.call("lab", verb, program, *_option("on", on), *self._traffic_option(require_traffic))
         affected = self._nodes_in_state(program, state) - before
 
         def undo() -> None:
@@ -289,11 +325,18 @@ class Lab:
     def _take_evidence(self, report: dict[str, Any], *, is_final: bool) -> None:
         """Hands the faults that have ended to the plugin, or all of them if `is_final`."""
         for index, record in enumerate(report.get("faults", [])):
+            if record["finding"] in report.get("warnings", []):
+                record = {**record, "finding": None}  # The lab has --require-traffic=no.
             if record["command"] == "timeline":
                 continue  # The job judges these.
             if index not in self._judged and (is_final or not record["active"]):
                 self._judged |= {index}
                 new_evidence.append(record)
+        of_faults = [record["finding"] for record in report.get("faults", [])]
+        for finding in report.get("idle", []):
+            if finding not in of_faults and not self._excuses_idle:
+                self._excuses_idle = True
+                new_idle.append(finding)
         if is_final and report.get("blind_spot"):
             new_warnings.append(report["blind_spot"])
         if is_final and "findings" in report:
@@ -311,7 +354,7 @@ class Lab:
         return {title: text for title, text in logs.items() if text.strip()}
 
     def check(self) -> None:
-        """Raises an error if delays have been missing, or a server has ended by itself."""
+        """Raises an error if delays have been missing or late, or a server has ended by itself."""
         __tracebackhide__ = True
         self._check(is_final=False)
 
@@ -320,10 +363,10 @@ class Lab:
         # A test may stop containers, and `longhaul ci` judges their delays.
         if self._holder is None and not self._is_project:
             self.call("status")
-        report = self._holder.ask() if self._holder else self._status()
+        report = self._holder.ask("final" if is_final else "") if self._holder else self._status()
         self._take_evidence(report, is_final=is_final)
-        if findings := report.get("findings"):
-            self._reported = findings
+        if findings := _lab_findings(report):
+            self._reported.extend(findings)
             raise LonghaulError("\n".join(findings))
         if any(forwarder.has_exited() for forwarder in self._forwarders):
             raise LonghaulError("a forwarded port has closed, as its `lab forward` was ended")
@@ -347,7 +390,7 @@ class Lab:
             report = holder.read()
         self._take_evidence(report, is_final=True)
         new_warnings.extend(report.get("warnings", []))
-        if new := [finding for finding in report["findings"] if finding not in self._reported]:
+        if new := [finding for finding in _lab_findings(report) if finding not in self._reported]:
             raise LonghaulError("\n".join(new))
 
     def __enter__(self) -> Lab:
@@ -355,6 +398,11 @@ class Lab:
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+
+def _lab_findings(report: dict[str, Any]) -> list[str]:
+    """Returns the findings that concern every test of a lab, unlike a lack of traffic."""
+    return [finding for finding in report.get("findings", []) if finding not in report["idle"]]
 
 
 def _join(nodes: Nodes) -> str:

@@ -10,9 +10,14 @@ from typing import Any
 import pytest
 
 from .command import LonghaulError, enclosing_lab, is_in_project, is_supported
-from .lab import Lab, NeedsWrapError, closing_notes, new_evidence, new_warnings, open_labs
+from .lab import Lab, NeedsWrapError, closing_notes, new_evidence, new_idle, new_warnings, open_labs
 
 DEFAULT_FILE = "lab.yaml"
+
+OPT_OUT = (
+    "if that is intended, give the fault require_traffic=False, or the lab's marker the option "
+    "--require-traffic=no"
+)
 
 OWN_LAB = pytest.StashKey[Lab]()
 """The lab that ends with a test."""
@@ -20,10 +25,20 @@ OWN_LAB = pytest.StashKey[Lab]()
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("longhaul")
+    # An optional value would take the name of a test file that follows the option.
     group.addoption(
         "--longhaul-require-traffic",
+        "--longhaul-require-traffic=yes",
+        dest="longhaul_require_traffic",
         action="store_true",
-        help="fail a test if one of its faults affects nothing",
+        default=True,
+        help="fail a test whose lab or fault meets no traffic (the default)",
+    )
+    group.addoption(
+        "--longhaul-require-traffic=no",
+        dest="longhaul_require_traffic",
+        action="store_false",
+        help="let such a test pass",
     )
     group.addoption(
         "--longhaul-skip-unsupported",
@@ -33,6 +48,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    Lab.requires_traffic = config.getoption("longhaul_require_traffic")
     config.addinivalue_line(
         "markers", "lab(file, *options): the lab file of this test, and options for `lab up`"
     )
@@ -88,7 +104,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.hookimpl(tryfirst=True, specname="pytest_runtest_call")
 def pytest_check_labs(item: pytest.Item) -> None:
-    """Refuses a marker or an option that would have no effect on a test's labs."""
+    """Refuses a marker that would have no effect on a test's labs."""
     labs = [value for value in getattr(item, "funcargs", {}).values() if isinstance(value, Lab)]
     sources = [opened._source for opened in labs or open_labs]
     if sources and (marked := _marked_lab(item)):
@@ -98,13 +114,6 @@ def pytest_check_labs(item: pytest.Item) -> None:
                 f"the marker `lab` names {marked[0].name}, but a fixture gives this test another "
                 "lab; remove the marker, or rename the shared fixture and use the plugin's `lab`"
             )
-    if item.config.getoption("longhaul_require_traffic"):
-        for opened in open_labs:
-            if opened._holder is None and "faults" not in opened._status():
-                raise LonghaulError(
-                    f"lab `{opened.name}` counts no packets for --longhaul-require-traffic; "
-                    "start it with `longhaul ci --lab` or `longhaul wrap`"
-                )
 
 
 @pytest.hookimpl(trylast=True)
@@ -141,19 +150,15 @@ def pytest_terminal_summary(terminalreporter: "pytest.TerminalReporter") -> None
 def _judge_evidence(item: pytest.Item, *, may_fail: bool = True) -> None:
     """Records the effect of each fault for JUnit, and reports the faults that had none."""
     __tracebackhide__ = True
-    unused = []
+    unused = new_idle.copy()
+    new_idle.clear()
     while new_evidence:
         record = new_evidence.pop(0)
-        unit = record.get("unit", "packets")
-        item.user_properties.append((f"{unit} of {record['fault']}", record["packets"]))
-        if record["packets"] == 0 and unit == "programs":
-            unused.append(f"`{record['fault']}` affected no program; check that one was running")
-        elif record["packets"] == 0:
-            why = record["uncounted"]
-            problem = f"could not be counted ({why})" if why else "met no traffic"
-            unused.append(f"`{record['fault']}` {problem}; check that the test uses these paths")
-    if unused and may_fail and item.config.getoption("longhaul_require_traffic"):
-        raise LonghaulError("\n".join(unused))
+        item.user_properties.append((f"{record['unit']} of {record['fault']}", record["affected"]))
+        if record["finding"]:
+            unused.append(record["finding"])
+    if unused and may_fail and Lab.requires_traffic:
+        raise LonghaulError("\n".join([*unused, OPT_OUT]))
     for text in dict.fromkeys([*new_warnings, *unused]):
         # Unlike `warnings.warn`, this does not fail the suites that turn warnings into errors.
         warning = pytest.PytestWarning(text.removeprefix("warning: "))
@@ -171,6 +176,8 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
     if call.excinfo is None:
         return
     for opened in open_labs:
+        # A test that has failed or was skipped need not have come to use its lab.
+        opened._excuses_idle = True
         # A lab that has ended has no logs, and reports that itself.
         with contextlib.suppress(LonghaulError):
             for title, text in opened.logs().items():

@@ -46,8 +46,9 @@ def test_faulty_labs_fail_passing_tests(suite):
         def test_planned(lab):
             lab.kill("redis")
             lab.partition("app")
+            subprocess.run(lab.command("app", "bash", "-c", "echo > /dev/udp/db/9"))
 
-        @pytest.mark.lab("net.csv", "--mtu", "1300")
+        @pytest.mark.lab("net.csv", "--mtu", "1300", "--require-traffic=no")
         def test_marker(lab):
             mtu = lab.command("app", "cat", "/sys/class/net/eth0/mtu")
             assert int(subprocess.check_output(mtu)) == 1300
@@ -87,7 +88,7 @@ def test_suite_on_a_node_uses_the_enclosing_lab(suite):
 
         def test_leaves_faults(lab):
             lab.kill("redis")
-            lab.partition("db")
+            lab.partition("db", require_traffic=False)
 
         def test_connect(lab):
             with lab.partition("app", "db"), pytest.raises(TimeoutError):
@@ -138,23 +139,71 @@ def test_nothing_is_left_after_sigkill(suite, kill):
     assert set(os.listdir()) == before
 
 
-def test_fault_without_traffic_warns_or_fails(suite):
+def test_void_tests_fail_unless_they_opt_out(suite):
     suite.makepyfile("""
-        import subprocess, pytest
+        import subprocess, pytest, pytest_longhaul
         pytestmark = pytest.mark.lab("net.csv")
 
-        def test_idle(lab):
+        def send(lab):
+            subprocess.run(lab.command("app", "bash", "-c", "echo > /dev/udp/db/9"), check=True)
+
+        def test_void_lab(lab): ...
+
+        def test_void_fault(lab):
+            send(lab)
             lab.partition("app", "db")
+
+        def test_void_command(lab):
+            send(lab)
+            lab.call("reject", "db")
+
+        def test_void_block():
+            with pytest_longhaul.Lab("net.csv"): ...
 
         def test_used(lab):
             with lab.set("app", "db", delay="1ms"):
-                subprocess.run(lab.command("app", "ping", "-c", "1", "db"), check=True)
+                send(lab)
+
+        def test_marked_fault(lab):
+            send(lab)
+            lab.partition("app", "db", require_traffic=False)
+
+        @pytest.mark.lab("net.csv", "--require-traffic=no")
+        def test_marked_lab(lab):
+            lab.partition("app", "db")
+
+        def test_skipped(lab):
+            pytest.skip()
     """)
-    result = suite.runpytest_subprocess("-Werror", "--junitxml=out.xml", timeout=120)
-    result.assert_outcomes(passed=2, warnings=1)
+    for options in [], ["--longhaul-require-traffic", "."]:
+        result = suite.runpytest_subprocess("--junitxml=out.xml", *options, timeout=120)
+        result.assert_outcomes(passed=3, failed=4, skipped=1)
+        result.stdout.fnmatch_lines(["FAILED *::test_void_*"] * 4)
     assert 'delay 1ms" value="1"' in Path("out.xml").read_text()
-    result = suite.runpytest_subprocess("--longhaul-require-traffic", timeout=120)
-    result.assert_outcomes(passed=1, failed=1)
+    result = suite.runpytest_subprocess("-Werror", "--longhaul-require-traffic=no", timeout=120)
+    result.assert_outcomes(passed=7, skipped=1)
+
+
+def test_idle_fault_of_a_shared_lab_fails_only_its_test(suite):
+    suite.makepyfile("""
+        import subprocess, pytest, pytest_longhaul
+
+        @pytest.fixture(scope="module")
+        def lab():
+            with pytest_longhaul.Lab("net.csv") as lab:
+                yield lab
+
+        def test_nothing_yet(lab): ...
+
+        def test_idle(lab):
+            lab.partition("app", "db").end()
+
+        def test_used(lab):
+            subprocess.run(lab.command("app", "bash", "-c", "echo > /dev/udp/db/9"), check=True)
+    """)
+    result = suite.runpytest_subprocess(timeout=120)
+    result.assert_outcomes(passed=2, failed=1)
+    result.stdout.fnmatch_lines(["FAILED *::test_idle*"])
 
 
 def test_packets_of_a_dropped_service_are_no_evidence(suite):
@@ -170,15 +219,14 @@ def test_packets_of_a_dropped_service_are_no_evidence(suite):
             with lab.set("app", "db", delay="1ms"):
                 subprocess.run(lab.command("app", "bash", "-c", "echo > /dev/udp/db/9"), check=True)
     """)
-    suite.runpytest_subprocess(timeout=120).assert_outcomes(passed=1, warnings=1)
-    result = suite.runpytest_subprocess("--longhaul-require-traffic", timeout=120)
+    result = suite.runpytest_subprocess(timeout=120)
     result.assert_outcomes(failed=1)
     assert "met no traffic" in result.stdout.str()
 
 
 def test_marker_is_refused_with_another_lab_and_skips_on_other_systems(suite):
     suite.makepyfile("""
-        import pytest, pytest_longhaul
+        import subprocess, pytest, pytest_longhaul
 
         @pytest.fixture(scope="module")
         def lab():
@@ -186,7 +234,8 @@ def test_marker_is_refused_with_another_lab_and_skips_on_other_systems(suite):
                 yield lab
 
         @pytest.mark.lab("net.csv")
-        def test_same(lab): ...
+        def test_same(lab):
+            subprocess.run(lab.command("app", "bash", "-c", "echo > /dev/udp/db/9"), check=True)
 
         @pytest.mark.lab("lab.yaml")
         def test_other(lab): ...

@@ -22,7 +22,7 @@ const IPV6_FRAGMENT_HEADER: usize = 8;
 const IGMP: u8 = 2;
 const TCP: u8 = 6;
 const FIN: u8 = 0x01;
-const SYN_OR_RST: u8 = 0x06;
+const SYN: u8 = 0x02;
 const ICMP6: u8 = 58;
 const WORDS_WITHOUT_OPTIONS: u8 = 5;
 /// IP protocol numbers of TCP, UDP, DCCP, SCTP and UDP-Lite.
@@ -62,11 +62,13 @@ pub(crate) struct Flow {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SegmentContent {
-    /// Bytes of the stream, or its end.
+    /// Bytes of the stream.
     Data,
-    /// A SYN or RST without data.
-    Control,
-    /// An acknowledgement or a keepalive, which the kernel sends by itself.
+    /// A SYN without data.
+    Opening,
+    /// A FIN without data.
+    Closing,
+    /// An acknowledgement, a keepalive or a reset.
     Empty,
 }
 
@@ -260,10 +262,12 @@ fn segment_content(packet: &[u8], start: usize, length: usize) -> Option<Segment
     let length = if length == 0 { packet.len() } else { length };
     let has_payload = length > start + usize::from(words >> 4) * 4;
 
-    Some(if has_payload || flags & FIN != 0 {
+    Some(if has_payload {
         SegmentContent::Data
-    } else if flags & SYN_OR_RST != 0 {
-        SegmentContent::Control
+    } else if flags & SYN != 0 {
+        SegmentContent::Opening
+    } else if flags & FIN != 0 {
+        SegmentContent::Closing
     } else {
         SegmentContent::Empty
     })

@@ -4,3 +4,6 @@ pub mod ci;
 pub mod remote_programs;
 pub mod supervision;
 pub mod wrap;
+
+/// Tells a user of the commands how to allow a fault or a job without traffic.
+pub const OPT_OUT: &str = "add --require-traffic=no";

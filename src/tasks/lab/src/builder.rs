@@ -12,6 +12,7 @@ use longhaul_formats::{ReadOptions, read_bytes};
 use longhaul_matrix::DelayMatrix;
 use longhaul_netns::addressing::MAX_LAB_NODES;
 use longhaul_network::intended::IntendedNetwork;
+use longhaul_testbed::evidence::JobCriteria;
 
 /// The file name that error messages show for the text passed to [`Builder::yaml`].
 const INLINE_FILE: &str = "inline.yaml";
@@ -27,6 +28,7 @@ pub struct Builder {
     sources: Vec<TopologySource>,
     changes: Vec<PathChange>,
     settings: VerificationSettings,
+    criteria: JobCriteria,
 }
 
 #[derive(Debug, Clone)]
@@ -76,6 +78,8 @@ impl Builder {
     /// ",
     ///     )
     ///     .start()?;
+    /// let _listener = lab.node("cloud").tcp_listener(443)?;
+    /// lab.node("home").tcp_connect("cloud", 443)?;
     /// # Ok::<(), longhaul_lab::Error>(())
     /// ```
     pub fn yaml(mut self, text: &str) -> Self {
@@ -108,9 +112,16 @@ impl Builder {
 
     /// Sets how far [`Lab::verify`] allows a path's median delay to deviate from the configured
     /// delay: the larger of `percent` of that delay and `duration`. The default is 5 % and 1 ms.
+    /// It also limits the mean lateness of the test's own packets.
     pub fn tolerance(mut self, percent: f64, duration: Duration) -> Self {
         self.settings.percent = percent;
         self.settings.duration = duration;
+        self
+    }
+
+    /// Sets whether the test fails if the delays or a fault meet no traffic. The default is `true`.
+    pub fn require_traffic(mut self, is_required: bool) -> Self {
+        self.criteria.requires_traffic = is_required;
         self
     }
 
@@ -138,7 +149,11 @@ impl Builder {
                 &change.impairment.rule(ends, change.both_ways)?,
             )?;
         }
-        Lab::start(intended, self.settings)
+        let criteria = JobCriteria {
+            tolerance: self.settings.tolerance(),
+            ..self.criteria
+        };
+        Lab::start(intended, self.settings, criteria)
     }
 
     fn change(mut self, ends: [&str; 2], both_ways: bool, impairment: &Impairment) -> Self {

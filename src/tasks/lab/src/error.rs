@@ -23,6 +23,9 @@ pub enum Error {
     /// A name, an impairment or a file is invalid. The lab is unchanged.
     #[error("{0}")]
     Invalid(String),
+    /// The network was not as asked, or was not used, so the test proves nothing.
+    #[error("{}", .0.join("\n"))]
+    Void(Vec<String>),
     /// The kernel or a process of the lab failed.
     #[error("{0}")]
     System(String),

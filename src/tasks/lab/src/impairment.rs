@@ -20,8 +20,7 @@ use longhaul_network::intended::{PathChanges, PathRule, RULE_FIELDS};
 ///     .loss_percent(0.5)
 ///     .rate_bits_per_second(10_000_000)
 ///     .with("queue", "fq_codel");
-/// let lab = Lab::builder().nodes(["phone", "server"]).impair("phone", "server", &mobile).start()?;
-/// # Ok::<(), longhaul_lab::Error>(())
+/// let builder = Lab::builder().nodes(["phone", "server"]).impair("phone", "server", &mobile);
 /// ```
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[must_use]

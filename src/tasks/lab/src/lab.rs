@@ -2,17 +2,19 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, Weak};
-use std::{fmt, io, process};
+use std::{fmt, io, process, thread};
 
 use crate::broker::{self, Broker};
 use crate::network::{self, NetworkState};
 use crate::verification::{self, VerificationSettings};
 use crate::{Builder, Error, Impairment, Node, Verification, reexec};
+use longhaul_core::message::Role;
 use longhaul_core::sync::lock;
 use longhaul_core::topology::{self, NodeIndex};
-use longhaul_netns::{Lab as Connection, LabOptions};
+use longhaul_netns::{Lab as Connection, LabHealthChecker, LabOptions, TestStage};
 use longhaul_network::intended::{IntendedNetwork, Partition, RuleChange};
 use longhaul_testbed::Testbed;
+use longhaul_testbed::evidence::JobCriteria;
 use longhaul_testbed::network_namespace::NodeNamespaces;
 use longhaul_verify::apply_intended;
 
@@ -20,10 +22,18 @@ use longhaul_verify::apply_intended;
 ///
 /// A lab can be shared between threads. Dropping it kills the programs in its nodes and removes its
 /// network. Sockets that are still open then receive nothing more from other nodes.
+///
+/// # Panics
+///
+/// Dropping a lab panics if its test proves nothing: delays were missing or late, or the delays or
+/// a fault met no traffic. [`finish`](Self::finish) returns an error instead.
 pub struct Lab {
     name: String,
     nodes: Vec<topology::Node>,
     settings: VerificationSettings,
+    criteria: JobCriteria,
+    /// `None` once the lab has been judged.
+    health_checker: Mutex<Option<LabHealthChecker>>,
     // The fields are dropped in this order: first prevent new programs from starting, then kill the
     // running ones, then remove the network.
     alive: Arc<()>,
@@ -53,6 +63,7 @@ impl Lab {
     pub(crate) fn start(
         intended: IntendedNetwork,
         settings: VerificationSettings,
+        criteria: JobCriteria,
     ) -> Result<Self, Error> {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         reexec::install()?;
@@ -65,7 +76,11 @@ impl Lab {
             COUNT.fetch_add(1, Ordering::Relaxed)
         );
         let names = intended.matrix().names();
-        let options = LabOptions::from_intended(&intended);
+        let options = LabOptions {
+            is_for_test: true,
+            watches_sockets: true,
+            ..LabOptions::from_intended(&intended)
+        };
         let environment = reexec::agent_environment(names.len())?;
         let mut connection =
             Connection::start_with_options(&name, names, "longhaul-lab", environment, options)
@@ -74,6 +89,10 @@ impl Lab {
         Ok(Self {
             nodes: connection.nodes().to_vec(),
             settings,
+            criteria,
+            health_checker: Mutex::new(Some(
+                LabHealthChecker::connect(&name).map_err(Error::testbed)?,
+            )),
             alive: Arc::default(),
             access: Mutex::new(NodeAccess {
                 broker: None,
@@ -197,6 +216,47 @@ impl Lab {
         verification::run(&mut control.connection, &intended, self.settings)
     }
 
+    /// Lets the faults that `start` causes meet no traffic, without failing the test.
+    ///
+    /// ```
+    /// # let lab = longhaul_lab::Lab::builder().nodes(["app", "standby"]).start()?;
+    /// lab.allow_idle(|lab| lab.partition(["app"], ["standby"]))?;
+    /// # Ok::<(), longhaul_lab::Error>(())
+    /// ```
+    pub fn allow_idle<T>(&self, start: impl FnOnce(&Self) -> Result<T, Error>) -> Result<T, Error> {
+        let earlier = lock(&self.control).connection.faults();
+        let first = earlier.map_err(Error::testbed)?.len();
+        let outcome = start(self)?;
+        let marked = lock(&self.control).connection.allow_idle(first);
+        marked.map_err(Error::testbed)?;
+        Ok(outcome)
+    }
+
+    /// Removes the lab, and returns [`Error::Void`] where dropping it would panic.
+    pub fn finish(self) -> Result<(), Error> {
+        self.judge()
+    }
+
+    fn judge(&self) -> Result<(), Error> {
+        let Some(mut health_checker) = lock(&self.health_checker).take() else {
+            return Ok(());
+        };
+        let advice = "use the sockets and commands of `Lab::node`";
+        let verdict = health_checker.judge(TestStage::Finished { advice }, self.criteria);
+        for remark in verdict
+            .remarks
+            .iter()
+            .filter(|remark| remark.role == Role::Warning)
+        {
+            eprintln!("{remark}");
+        }
+        if verdict.failures.is_empty() {
+            return Ok(());
+        }
+        let opt_out = "use `Lab::allow_idle` or `Builder::require_traffic`";
+        Err(Error::Void(verdict.lines(opt_out)))
+    }
+
     fn change(&self, change: &RuleChange) -> Result<(), Error> {
         let control = &mut *lock(&self.control);
         control.network.change(&mut control.connection, change)
@@ -251,6 +311,17 @@ impl Lab {
             .into_iter()
             .map(|name| self.find(name.as_ref()))
             .collect()
+    }
+}
+
+impl Drop for Lab {
+    fn drop(&mut self) {
+        // A test that has failed keeps its own message.
+        if !thread::panicking()
+            && let Err(error) = self.judge()
+        {
+            panic!("{error}");
+        }
     }
 }
 

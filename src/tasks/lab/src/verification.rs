@@ -52,7 +52,7 @@ impl VerificationSettings {
         Ok(())
     }
 
-    fn tolerance(self) -> Tolerance {
+    pub(crate) fn tolerance(self) -> Tolerance {
         Tolerance {
             relative: self.percent / 100.0,
             absolute: Span::from_nanos(self.duration.as_nanos().try_into().unwrap_or(u64::MAX)),

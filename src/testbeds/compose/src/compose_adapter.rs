@@ -354,6 +354,13 @@ impl FaultWitness for ComposeAdapter {
         }
         Ok(())
     }
+
+    fn allow_idle(&mut self, first: usize) -> Result<(), TestbedError> {
+        if let Some(reconciler) = &mut self.reconciler {
+            reconciler.allow_idle(first);
+        }
+        Ok(())
+    }
 }
 
 pub(super) fn survey(

@@ -13,7 +13,7 @@ use longhaul_testbed::{Testbed, TestbedError};
 /// Maximum time by which the query delays the end of a lab.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Returns the note on the late packets of lab `name`, if one is due. It neither fails nor waits
+/// Returns the warning on the late packets of lab `name`, if one is due. It neither fails nor waits
 /// for long, as a broken lab must still end.
 pub fn final_lateness_note(name: &str) -> Option<Message> {
     let (sender, receiver) = mpsc::channel();
@@ -23,12 +23,12 @@ pub fn final_lateness_note(name: &str) -> Option<Message> {
         .spawn(move || drop(sender.send(query(&lab))))
         .or_log("cannot start a thread to count the late packets")?;
     let Ok(report) = receiver.recv_timeout(TIMEOUT) else {
-        return Some(Message::note(format!(
+        return Some(Message::warning(format!(
             "late packets were not counted, as the agents did not all respond within {} s",
             TIMEOUT.as_secs()
         )));
     };
-    report.or_log("cannot count the late packets")?.note()
+    report.or_log("cannot count the late packets")?.warning()
 }
 
 fn query(name: &str) -> Result<LatenessReport, TestbedError> {

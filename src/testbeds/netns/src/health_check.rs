@@ -2,17 +2,20 @@
 //!
 //! The lab's own processes keep the evidence, so one check at the end covers the whole time.
 
-use std::fmt;
 use std::time::{Duration, Instant};
 
 use super::Lab;
 use super::client::unexpected;
 use super::control_protocol::{LabRequest, LabResponse};
-use super::job_evidence::LabEvidence;
+use super::job_evidence::{FaultNotice, LabEvidence};
 use super::program_control::{self, ControlRequest, ProgramStatus, RecoveryState};
+use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::message::Message;
 use longhaul_network::intended::FaultCommand;
-use longhaul_testbed::evidence::FaultRecord;
+use longhaul_testbed::evidence::{
+    FaultRecord, JobCriteria, JobEvidence, JobVerdict, delayed_packets, judge,
+};
+use longhaul_testbed::lateness::LatenessLedger;
 use longhaul_testbed::port::DelayGap;
 use longhaul_testbed::{Testbed, TestbedError};
 
@@ -26,15 +29,6 @@ pub enum LabProblem {
     Gap(DelayGap),
     /// Describes a program that has ended although no command asked for that.
     Crash(String),
-}
-
-impl fmt::Display for LabProblem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Gap(gap) => gap.fmt(f),
-            Self::Crash(crash) => f.write_str(crash),
-        }
-    }
 }
 
 impl Lab {
@@ -54,6 +48,11 @@ impl Lab {
     /// Returns the faults of a lab that collects evidence, each with its effect.
     pub fn faults(&mut self) -> Result<Vec<FaultRecord>, TestbedError> {
         Ok(self.evidence()?.unwrap_or_default().faults)
+    }
+
+    /// Lets the faults from the index `first` to the latest affect nothing.
+    pub fn allow_idle(&mut self, first: usize) -> Result<(), TestbedError> {
+        FaultNotice::AllowIdle(first).send(self)
     }
 
     fn known_evidence(&mut self) -> Result<Option<LabEvidence>, TestbedError> {
@@ -94,12 +93,43 @@ pub struct LabHealthChecker {
     has_lost_programs: bool,
     /// The programs at the final check.
     programs: Vec<ProgramStatus>,
+    /// The findings that [`Self::judge`] has collected.
+    found: JobEvidence,
+    lateness: LatenessLedger,
+    /// The counts of delayed packets at the start, while the lab has delays that no packet has met.
+    idle_counts: Option<Vec<u64>>,
+}
+
+/// The point of a test at which its lab is judged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TestStage {
+    /// The delays, and the faults in force, may still meet traffic.
+    Running,
+    /// `advice` says how a test reaches the delays.
+    Finished { advice: &'static str },
+}
+
+fn has_impairments(status: &NodeStatus) -> bool {
+    let row = &status.row;
+    row.downlink.is_some() || row.paths.iter().any(|path| !path.impairment.is_nothing())
 }
 
 impl LabHealthChecker {
+    /// Connects to a lab whose test is about to begin.
     pub fn connect(name: &str) -> Result<Self, TestbedError> {
+        let mut lab = Lab::connect(name)?;
+        let statuses = <dyn Testbed>::statuses(&mut lab)?;
+        // Packets that were late before the test do not affect it.
+        let mut lateness = LatenessLedger::default();
+        lateness.observe(lab.nodes(), &statuses);
+        lateness.take();
+        let has_delays = statuses.iter().flatten().any(has_impairments);
+
         Ok(Self {
-            lab: Lab::connect(name)?,
+            lab,
+            found: JobEvidence::default(),
+            lateness,
+            idle_counts: has_delays.then(|| delayed_packets(&statuses)),
             evidence: LabEvidence::default(),
             reported_gaps: 0,
             reported_crashes: 0,
@@ -108,12 +138,44 @@ impl LabHealthChecker {
         })
     }
 
+    /// Inspects the lab, and judges the whole time since [`Self::connect`].
+    pub fn judge(&mut self, stage: TestStage, criteria: JobCriteria) -> JobVerdict {
+        let problems = match stage {
+            TestStage::Running => self.check(),
+            TestStage::Finished { .. } => self.final_check(),
+        };
+        let found = &mut self.found;
+        found.breakdown = problems.as_ref().err().map(ToString::to_string);
+        for problem in problems.into_iter().flatten() {
+            match problem {
+                LabProblem::Gap(gap) => found.gaps.push(gap),
+                // Each final check reports the programs that have not recovered.
+                LabProblem::Crash(crash) if found.crashes.contains(&crash) => {}
+                LabProblem::Crash(crash) => found.crashes.push(crash),
+            }
+        }
+
+        found.lateness = self.lateness.total();
+        found.faults.clone_from(&self.evidence.faults);
+        found.idle_delays = None;
+        match stage {
+            TestStage::Running => found.faults.retain(|record| !record.is_active),
+            TestStage::Finished { advice } => {
+                found.idle_delays = self.idle_counts.as_ref().map(|_| advice);
+            }
+        }
+        judge(found, criteria)
+    }
+
     /// Inspects the lab, and returns the findings since the previous call or the lab's start.
     /// Fails if the lab has ended.
     pub fn check(&mut self) -> Result<Vec<LabProblem>, TestbedError> {
         let crashes = self.new_crashes();
         // The holder records the differences in these statuses.
         let statuses = (&mut self.lab as &mut dyn Testbed).statuses()?;
+        self.lateness.observe(self.lab.nodes(), &statuses);
+        self.idle_counts
+            .take_if(|counts| *counts != delayed_packets(&statuses));
         let gaps = self.lab.gaps()?;
         for (node, status) in self.lab.nodes().iter().zip(statuses) {
             if let Err(why) = status

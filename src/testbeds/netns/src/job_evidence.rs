@@ -41,6 +41,8 @@ pub(super) enum FaultNotice {
     Step {
         outage: Option<usize>,
     },
+    /// The faults from this index to the latest may affect nothing.
+    AllowIdle(usize),
 }
 
 impl FaultNotice {
@@ -52,33 +54,7 @@ impl FaultNotice {
     }
 }
 
-/// The evidence that a lab collects.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum EvidenceScope {
-    UnixSockets,
-    /// The faults and Unix sockets of a test.
-    Test,
-    /// The faults of a wrapped command.
-    Wrapper,
-}
-
-impl EvidenceScope {
-    pub(super) const fn from_options(options: &LabOptions) -> Option<Self> {
-        if options.is_wrapper {
-            Some(Self::Wrapper)
-        } else if options.is_for_test {
-            Some(Self::Test)
-        } else if options.watches_sockets {
-            Some(Self::UnixSockets)
-        } else {
-            None
-        }
-    }
-}
-
 pub(super) struct EvidenceCollector {
-    /// False if the lab only watches Unix sockets.
-    counts_packets: bool,
     scope: NameScope,
     networks: Arc<[OwnedFd]>,
     /// The row that was last sent to each node.
@@ -101,15 +77,10 @@ impl EvidenceCollector {
         folder: &Path,
         nodes: &[Node],
         networks: &Arc<[OwnedFd]>,
-        scope: EvidenceScope,
+        options: &LabOptions,
     ) -> io::Result<Self> {
-        let counts_packets = scope != EvidenceScope::UnixSockets;
-        let is_wrapper = scope == EvidenceScope::Wrapper;
-        if counts_packets {
-            std::fs::File::create(folder.join(MARKER))?;
-        }
+        std::fs::File::create(folder.join(MARKER))?;
         Ok(Self {
-            counts_packets,
             scope: NameScope::new(nodes, &Regions::default()),
             networks: Arc::clone(networks),
             rows: vec![Row::default(); nodes.len()],
@@ -118,10 +89,12 @@ impl EvidenceCollector {
             meter: FaultMeter::default(),
             original: None,
             outage: None,
-            loopback: is_wrapper
+            loopback: options
+                .is_wrapper
                 .then(|| LoopbackCounter::new(folder))
                 .transpose()?,
-            watcher: (!is_wrapper)
+            watcher: options
+                .watches_sockets
                 .then(|| ConnectionWatcher::start(folder, nodes, networks))
                 .transpose()?,
         })
@@ -129,9 +102,6 @@ impl EvidenceCollector {
 
     /// Takes note of a request that applies or clears the row of `node`.
     pub(super) fn observe(&mut self, node: NodeIndex, request: &Value) {
-        if !self.counts_packets {
-            return;
-        }
         if let Some(row) = self.rows.get_mut(node) {
             *row = longhaul_core::json::from_value(request["apply"]["row"].clone())
                 .unwrap_or_default();
@@ -211,6 +181,10 @@ impl EvidenceCollector {
             FaultNotice::Step { outage } => {
                 self.original.get_or_insert_with(|| self.rows.clone());
                 self.outage = outage;
+            }
+            FaultNotice::AllowIdle(first) => {
+                self.commit();
+                self.meter.allow_idle(first);
             }
         }
     }

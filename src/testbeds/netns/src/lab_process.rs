@@ -24,7 +24,7 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, dup2_stderr, setsid};
 
 use super::control_protocol::{LabConfig, LabInfo, StartResult};
-use super::job_evidence::{EvidenceCollector, EvidenceScope};
+use super::job_evidence::EvidenceCollector;
 use super::name_mounts::NameMounts;
 use super::namespaces::{explain, fork_child, isolate, lab_namespaces, mount_system, refused};
 use super::registry::{LabFolderWatcher, RegistryEntry};
@@ -318,8 +318,9 @@ impl InnerLabProcess<'_> {
         let client = client
             .try_clone()
             .map_err(system("cannot duplicate the client's socket"))?;
-        let evidence = EvidenceScope::from_options(&self.config.options)
-            .map(|scope| EvidenceCollector::start(self.folder, nodes, &networks, scope));
+        let options = &self.config.options;
+        let evidence = (options.is_wrapper || options.is_for_test)
+            .then(|| EvidenceCollector::start(self.folder, nodes, &networks, options));
         let evidence = evidence
             .transpose()
             .map_err(system("cannot watch the lab's traffic"))?;

@@ -67,7 +67,7 @@ pub use control_protocol::LabInfo;
 pub use control_protocol::LabOptions;
 pub use feature_checks::LabFeatures;
 pub use final_lateness::final_lateness_note;
-pub use health_check::{LabHealthChecker, LabProblem};
+pub use health_check::{LabHealthChecker, LabProblem, TestStage};
 pub use lab_lookup::find_running;
 pub use lab_lookup::{check_nesting, find_except_wrappers, temporary_name};
 pub use lab_process::{AGENT_COMMAND, HOLDER_COMMAND, main as holder_main};

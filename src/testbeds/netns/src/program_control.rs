@@ -94,6 +94,7 @@ pub fn act(
     control: ProgramAction,
     program: &str,
     nodes: Vec<NodeIndex>,
+    requires_traffic: bool,
 ) -> Result<Vec<String>, ControlError> {
     let before = list(&lab.info().name)?;
     let request = ControlRequest::Act {
@@ -120,7 +121,11 @@ pub fn act(
         ProgramAction::Restart | ProgramAction::Resume => return Ok(names),
     };
     let target = format!("{program} on {}", names.join(", "));
-    FaultNotice::Action(FaultRecord::new(command, &target, affected as u64)).send(lab)?;
+    let record = FaultRecord {
+        requires_traffic,
+        ..FaultRecord::new(command, &target, affected as u64)
+    };
+    FaultNotice::Action(record).send(lab)?;
     Ok(names)
 }
 

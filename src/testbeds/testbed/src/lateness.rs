@@ -8,11 +8,24 @@ use super::phrases::pluralize;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::message::Message;
 use longhaul_core::topology::{Node, NodeName};
-use longhaul_core::units::Delay;
+use longhaul_core::units::{Delay, Span};
+use longhaul_measure::Tolerance;
 use longhaul_tc::line::{CpuPriority, Lateness};
 
 /// Lateness up to this share of the shortest delay is within the default tolerance.
 const NEGLIGIBLE_PERCENT: u64 = 5;
+
+/// Mean lateness that the scheduler of a busy machine can cause in a handful of packets.
+const SCHEDULER_NOISE: Span = Span::from_millis(10);
+
+/// The longest stall of the machine that a job is excused, and the packets that it may hold up.
+const STALL: Span = Span::from_millis(200);
+const STALLED_PACKETS: u64 = 4;
+
+/// Share of the packets that a line may lose by mistake, unless the tolerance is wider.
+const ALLOWED_DROPS: f64 = 0.01;
+
+const DROP_REMEDY: &str = "set a rate, raise net.core.rmem_max, or reduce the load";
 
 /// The lateness of one or more nodes, as commands show it.
 #[derive(Debug, Clone, Copy, Default)]
@@ -36,17 +49,46 @@ impl LatenessReport {
         self.shortest_delay = self.shortest_delay.into_iter().chain(delay).min();
     }
 
-    /// Returns a note if a line was overloaded. It is a detail if the delays dwarf the lateness.
-    pub fn note(&self) -> Option<Message> {
-        self.message(Message::note)
+    /// Describes the lateness if its mean over all packets exceeds `tolerance`, or if many packets
+    /// were lost by mistake.
+    ///
+    /// One stall can dominate the mean of a few packets. Without an overload, its share is
+    /// therefore left out, and the rest must be later than the scheduler explains.
+    pub fn excess(&self, tolerance: Tolerance) -> Option<String> {
+        let lateness = &self.lateness;
+        let sent = lateness.packets + lateness.dropped;
+        if lateness.dropped as f64 > sent as f64 * tolerance.relative.max(ALLOWED_DROPS) {
+            return Some(format!(
+                "the emulation could not keep up, and lost {} of {sent} packets by mistake; \
+                 {DROP_REMEDY}",
+                lateness.dropped
+            ));
+        }
+
+        let total = lateness.total_micros.saturating_mul(1_000);
+        let mean = Span::from_nanos(total.checked_div(lateness.packets)?);
+        let lasting = if lateness.overloads > 0 {
+            mean
+        } else {
+            let stall = lateness.max.min(STALL).as_nanos() * lateness.late.min(STALLED_PACKETS);
+            let others = total.saturating_sub(stall) / lateness.packets;
+            Span::from_nanos(others.saturating_sub(SCHEDULER_NOISE.as_nanos()))
+        };
+        let delay = self.shortest_delay.unwrap_or(Delay::ZERO);
+        (!tolerance.allows(delay, lasting)).then(|| {
+            format!(
+                "the emulation could not keep up: {} of {} packets were late, by {:.1} ms on \
+                 average over all, which exceeds the tolerance; {}",
+                lateness.late,
+                lateness.packets,
+                mean.as_millis_f64(),
+                priority_remedy(lateness.priority)
+            )
+        })
     }
 
-    /// Like [`note`](Self::note), for a command whose notes would go unnoticed.
+    /// Returns a warning if a line was overloaded. It is a detail if the delays dwarf the lateness.
     pub fn warning(&self) -> Option<Message> {
-        self.message(Message::warning)
-    }
-
-    fn message(&self, if_it_matters: fn(String) -> Message) -> Option<Message> {
         let negligible =
             self.shortest_delay.unwrap_or(Delay::ZERO).as_nanos() / 100 * NEGLIGIBLE_PERCENT;
         let matters = self.lateness.dropped > 0
@@ -54,7 +96,7 @@ impl LatenessReport {
             || self.lateness.mean().as_nanos() > negligible;
         let text = self.text()?;
         Some(if matters {
-            if_it_matters(text)
+            Message::warning(text)
         } else {
             Message::note(text).into_detail()
         })
@@ -80,7 +122,7 @@ impl LatenessReport {
         }
         if lateness.dropped > 0 {
             findings.push(pluralize(lateness.dropped, "packets were lost by mistake"));
-            remedy = "set a rate, raise net.core.rmem_max, or reduce the load";
+            remedy = DROP_REMEDY;
         }
         (!findings.is_empty()).then(|| {
             format!(
@@ -131,13 +173,13 @@ fn priority_remedy(priority: Option<CpuPriority>) -> &'static str {
 
 /// Adds up the lateness of nodes over time, so that it outlasts agents that end or restart.
 #[derive(Debug, Default)]
-pub(crate) struct LatenessLedger {
+pub struct LatenessLedger {
     last: BTreeMap<NodeName, Lateness>,
     total: LatenessReport,
 }
 
 impl LatenessLedger {
-    pub(crate) fn observe(&mut self, nodes: &[Node], statuses: &[Result<NodeStatus, String>]) {
+    pub fn observe(&mut self, nodes: &[Node], statuses: &[Result<NodeStatus, String>]) {
         for (node, status) in nodes.iter().zip(statuses) {
             if let Ok(status) = status {
                 self.record(&node.name, status.lateness, shortest_delay(status));
@@ -153,7 +195,11 @@ impl LatenessLedger {
             .add(current.since(before.unwrap_or_default()), delay);
     }
 
-    pub(crate) fn take(&mut self) -> LatenessReport {
+    pub const fn total(&self) -> LatenessReport {
+        self.total
+    }
+
+    pub fn take(&mut self) -> LatenessReport {
         std::mem::take(&mut self.total)
     }
 }
@@ -192,8 +238,8 @@ mod tests {
         mixed.add(Lateness::default(), Some(Delay::from_millis(2)));
         for (report, role) in [
             (report(late, 250), Role::Detail),
-            (report(late, 249), Role::Note),
-            (report(lossy, 500), Role::Note),
+            (report(late, 249), Role::Warning),
+            (report(lossy, 500), Role::Warning),
             (
                 report(
                     Lateness {
@@ -202,16 +248,51 @@ mod tests {
                     },
                     500,
                 ),
-                Role::Note,
+                Role::Warning,
             ),
-            (mixed, Role::Note),
+            (mixed, Role::Warning),
         ] {
             assert_eq!(
-                report.note().map(|note| note.role),
+                report.warning().map(|message| message.role),
                 Some(role),
                 "{report:?}"
             );
             assert!(report.document()["note"].is_string());
+        }
+    }
+
+    #[test]
+    fn excess_needs_a_mean_beyond_the_tolerance_that_one_stall_does_not_explain() {
+        let tolerance = crate::evidence::JobCriteria::default().tolerance;
+        // The packets, the total and the largest lateness in milliseconds, and the overloads.
+        for (case, (packets, total, max, overloads), delay_ms, is_excessive) in [
+            ("no packet", (0, 0, 0, 0), 20, false),
+            ("one stall", (8, 450, 150, 0), 20, false),
+            ("long stall", (2, 1_000, 1_000, 0), 20, true),
+            ("scheduler", (6, 24, 4, 0), 20, false),
+            ("few, all late", (6, 600, 100, 0), 20, true),
+            ("overload", (1_000, 1_100, 9, 1), 20, true),
+            ("overload of a long path", (1_000, 1_100, 9, 1), 23, false),
+            ("short overload", (100_000, 9_000, 90, 1), 20, false),
+        ] {
+            let lateness = Lateness {
+                packets,
+                late: packets.min(200),
+                total_micros: total * 1_000,
+                max: Span::from_millis(max),
+                overloads,
+                ..Lateness::default()
+            };
+            let excess = report(lateness, delay_ms).excess(tolerance);
+            assert_eq!(excess.is_some(), is_excessive, "{case}");
+        }
+        for (dropped, is_excessive) in [(5, false), (6, true)] {
+            let lossy = Lateness {
+                packets: 100,
+                dropped,
+                ..Lateness::default()
+            };
+            assert_eq!(report(lossy, 20).excess(tolerance).is_some(), is_excessive);
         }
     }
 

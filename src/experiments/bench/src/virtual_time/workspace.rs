@@ -41,7 +41,9 @@ impl BenchWorkDir {
 
     /// Starts a lab of `network` in virtual time, and runs a shell script while it is up.
     pub(super) fn script(&self, network: &str, seed: u32, script: &str) -> anyhow::Result<String> {
-        let command = format!("lab run {network} --virtual --seed {seed} --memory 4096 -- sh -ec");
+        let command = format!(
+            "lab run {network} --virtual --seed {seed} --memory 4096 --require-traffic=no -- sh -ec"
+        );
         self.longhaul(&command.split(' ').chain([script]).collect::<Vec<_>>())
     }
 

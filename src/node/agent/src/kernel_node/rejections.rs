@@ -19,6 +19,9 @@ use longhaul_tc::tcp_sockets::{TcpSocket, TcpSockets, ephemeral_ports};
 const INPUT: &str = "input";
 const FORWARD: &str = "forward";
 const OUTPUT: &str = "output";
+/// The chain that counts the segments which `--drop-open` drops.
+const COUNT: &str = "count";
+/// The counter of refused openings, or of dropped segments.
 const REFUSED: &str = "refused";
 
 /// Number of ended rejections that the status still lists.
@@ -139,6 +142,7 @@ fn create_table(
     let mut chains = vec![TableEdit::AddChain(INPUT, Some(Hook::Input))];
     if rejection.drops_open {
         chains.push(TableEdit::AddChain(OUTPUT, Some(Hook::Output)));
+        chains.push(TableEdit::AddChain(COUNT, None));
     } else if rejection.is_wrapped {
         chains.push(TableEdit::AddChain(FORWARD, Some(Hook::Forward)));
     }
@@ -148,15 +152,18 @@ fn create_table(
 
 impl EnforcedRejection {
     fn tally(&self) -> RejectionTally {
-        let refused = if self.rejection.drops_open {
-            Ok(0)
-        } else {
-            self.count_refused()
+        let refused = self.count_refused();
+        let count = refused.as_ref().copied().unwrap_or(0);
+        let total = match (self.rejection.drops_open, count) {
+            // Unlike a reset, silence does not reach a program that sends nothing.
+            (true, 0) => 0,
+            (true, _) => self.open,
+            (false, _) => self.open + count,
         };
         RejectionTally {
             key: self.rejection.key.clone(),
             last_open: self.last_open,
-            total: self.open + refused.as_ref().copied().unwrap_or(0),
+            total,
             uncounted: refused.err().map(|error| error.to_string()),
         }
     }
@@ -196,6 +203,7 @@ impl EnforcedRejection {
         let ends = local_ends(&sockets).map_err(NodeError::Reset)?;
 
         let count = if self.rejection.drops_open {
+            self.has_counter = self.commit(&counting_rules()).is_ok();
             let mut open = sockets.connections().map_err(NodeError::Reset)?;
             open.retain(|socket| traffic.selects(socket.local, socket.peer, &ends));
             let edits: Vec<_> = open.iter().flat_map(dropping_rules).collect();
@@ -279,10 +287,20 @@ fn refusing_rules(traffic: RejectedTraffic<'_>, is_counted: bool) -> Vec<TableEd
     edits
 }
 
-fn dropping_rules(TcpSocket { local, peer, .. }: &TcpSocket) -> [TableEdit; 2] {
-    [(INPUT, peer, local), (OUTPUT, local, peer)].map(|(chain, from, to)| {
-        TableEdit::AddRule(chain, Rule::default().connection(*from, *to).discard())
-    })
+fn counting_rules() -> Vec<TableEdit> {
+    let mut edits = vec![TableEdit::AddCounter(REFUSED.to_owned())];
+    edits.extend(Rule::data_or_syn().map(|rule| TableEdit::AddRule(COUNT, rule.count(REFUSED))));
+    edits
+}
+
+fn dropping_rules(TcpSocket { local, peer, .. }: &TcpSocket) -> Vec<TableEdit> {
+    let mut edits = Vec::new();
+    for (chain, from, to) in [(INPUT, peer, local), (OUTPUT, local, peer)] {
+        let segments = Rule::default().connection(*from, *to);
+        edits.push(TableEdit::AddRule(chain, segments.clone().jump(COUNT)));
+        edits.push(TableEdit::AddRule(chain, segments.discard()));
+    }
+    edits
 }
 
 fn local_ends(sockets: &TcpSockets) -> io::Result<LocalEnds> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
 
 use super::flows::{Leg, endpoints};
-use crate::frame_parser::{self, LinkLayer, SegmentContent};
+use crate::frame_parser::{self, Flow, LinkLayer, SegmentContent};
 use crate::lateness::Lateness;
 use longhaul_shaping::TransportProtocol;
 
@@ -15,6 +15,7 @@ const MAX_SERVERS: usize = 1 << 16;
 const MAX_FRAGMENTED: usize = 64;
 
 const ICMP: u8 = 1;
+const ICMPV6: u8 = 58;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ServerAddress {
@@ -46,12 +47,24 @@ pub struct BridgeActivity {
     pub lateness: Lateness,
     /// Packets to and from each server. Those of other hosts count only if they cross the path.
     pub packets: BTreeMap<ServerAddress, u64>,
-    /// The carried packets that a program has caused, so without acknowledgements and keepalives.
+    /// The carried packets that are evidence, as `is_evidence` defines it.
     pub classes: BTreeMap<CarriedClass, u64>,
     /// The ports whose packets went to a relay.
     pub relayed: BTreeSet<(TransportProtocol, u16)>,
     /// The servers of recent datagrams, whose later fragments have no ports.
     fragmented: VecDeque<(u32, ServerAddress)>,
+}
+
+/// Returns `false` for the packets that may only follow from an earlier request: TCP segments
+/// without data or a SYN, and ICMP messages other than echoes.
+fn is_evidence(flow: &Flow) -> bool {
+    let icmp_type = flow.ports.map(|ports| ports.source >> 8);
+    match (flow.protocol, flow.segment) {
+        (ICMP, _) => matches!(icmp_type, None | Some(0 | 8)),
+        (ICMPV6, _) => matches!(icmp_type, None | Some(128 | 129)),
+        (_, Some(SegmentContent::Empty | SegmentContent::Closing)) => false,
+        _ => true,
+    }
 }
 
 impl BridgeActivity {
@@ -96,8 +109,7 @@ impl BridgeActivity {
             self.relayed.extend(port);
         }
 
-        let flow = frame_parser::flow(frame, LinkLayer::Ethernet);
-        if flow.is_some_and(|flow| flow.segment == Some(SegmentContent::Empty)) {
+        if frame_parser::flow(frame, LinkLayer::Ethernet).is_some_and(|flow| !is_evidence(&flow)) {
             return;
         }
 
@@ -127,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn only_segments_that_a_program_causes_are_evidence() {
+    fn only_data_and_syn_are_evidence() {
         let leg = Leg {
             is_upstream: true,
             is_relayed: false,
@@ -137,9 +149,10 @@ mod tests {
         for (flags, length, expected) in [
             (ack, 40, 0),
             (ack, 41, 1),
-            (ack | fin, 40, 1),
+            (ack | fin, 40, 0),
+            (ack | fin, 41, 1),
             (syn, 40, 1),
-            (rst, 40, 1),
+            (rst, 40, 0),
         ] {
             let mut segment = frame(6, [9, 80], flags, 0);
             segment.resize(60, 0);

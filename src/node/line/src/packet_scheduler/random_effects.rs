@@ -35,7 +35,9 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
             return;
         };
         let impairment = &self.path_states[lane].impairment;
-        if impairment.drops_data && flow.segment == Some(SegmentContent::Data) {
+        if impairment.drops_data
+            && let Some(SegmentContent::Data | SegmentContent::Closing) = flow.segment
+        {
             self.counts.lost += 1;
             return;
         }

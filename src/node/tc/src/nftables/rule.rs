@@ -41,7 +41,6 @@ const TCP_RESET: u32 = 1;
 
 const MORE_FRAGMENTS: u8 = 0x20;
 
-const FIN: u8 = 0x01;
 const SYN: u8 = 0x02;
 const RST: u8 = 0x04;
 const ACK: u8 = 0x10;
@@ -141,8 +140,8 @@ impl Rule {
         self.tcp_flags(SYN | ACK, SYN | ACK)
     }
 
-    /// Returns conditions of which a TCP segment meets one if it has data, a SYN, a FIN or a RST.
-    pub fn non_empty_segments() -> impl Iterator<Item = Self> {
+    /// Returns conditions of which a TCP segment meets one if it has data or a SYN.
+    pub fn data_or_syn() -> impl Iterator<Item = Self> {
         // Rules cannot subtract lengths, but loading a byte beyond the end of a packet fails.
         let with_data = (5..16_u8).map(|words| {
             Self::default()
@@ -152,11 +151,7 @@ impl Rule {
                 .load(TRANSPORT_HEADER, 4 * u32::from(words), 1)
                 .compare(AT_LEAST, &[0])
         });
-        let with_flag = Self::default()
-            .load(TRANSPORT_HEADER, 13, 1)
-            .mask(&[FIN | SYN | RST])
-            .compare(AT_LEAST, &[1]);
-        with_data.chain([with_flag])
+        with_data.chain([Self::default().tcp_flags(SYN, SYN)])
     }
 
     /// Matches the TCP segments from one address and port to another.

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use longhaul_core::storage::WriteError;
 use longhaul_testbed::TestbedError;
-use longhaul_testbed::port::DelayGap;
 
 use longhaul_core::remedy;
 
@@ -40,12 +39,9 @@ pub enum CiError {
          region with --host-region"
     )]
     NothingDelayed,
-    #[error("delays were missing during the test: {first}{}", more_times(*.others))]
-    Gaps { first: DelayGap, others: usize },
-    #[error("a server exited during the test: {first}{}", more_times(*.others))]
-    Crashes { first: String, others: usize },
-    #[error("{first}{}, and --require-traffic is set", more_times(*.others))]
-    NoTraffic { first: String, others: usize },
+    /// A line of the job's verdict.
+    #[error("{0}")]
+    Void(String),
     #[error(transparent)]
     RepeatedRun(longhaul_compose::RepeatedRun),
     #[error(transparent)]
@@ -90,12 +86,4 @@ pub(super) fn command_line(command: &Command) -> String {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     let words: Vec<_> = words.map(std::ffi::OsStr::to_string_lossy).collect();
     words.join(" ")
-}
-
-fn more_times(count: usize) -> String {
-    match count {
-        0 => String::new(),
-        1 => " (and 1 more time)".to_owned(),
-        _ => format!(" (and {count} more times)"),
-    }
 }

@@ -19,9 +19,10 @@ use super::{CiError, JobFrontend, SystemUnderTest};
 use longhaul_compose::ProjectReadiness;
 use longhaul_core::child::{Child, Start};
 use longhaul_core::message::Message;
-use longhaul_measure::{Tolerance, Verdict};
+use longhaul_measure::Verdict;
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_network::timeline::{TableTimeline, write_moment};
+use longhaul_testbed::evidence::JobCriteria;
 use longhaul_testbed::port::{MonitorEvent, UnresolvedDelays, mismatch};
 use longhaul_verify::{LiveSettings, MeasurementListener, measure_in_force};
 
@@ -43,11 +44,10 @@ pub struct JobConfig {
     pub command: Vec<OsString>,
     pub delays: UnresolvedDelays,
     pub timeline: Option<TableTimeline>,
-    pub tolerance: Tolerance,
+    /// Its tolerance also applies to the measurement before the test.
+    pub criteria: JobCriteria,
     /// True if the user has set the probe interval.
     pub is_interval_fixed: bool,
-    /// True if a fault that affects no packet fails the job.
-    pub requires_traffic: bool,
     pub timeout: Option<Duration>,
     /// Timeout for the servers to become ready.
     pub wait_timeout: Duration,
@@ -179,7 +179,7 @@ impl<'a> Job<'a> {
                 }
                 MonitorEvent::Note(note) if has_started => self.frontend.print(note),
                 MonitorEvent::BlindSpot(note) if has_started => {
-                    self.frontend.print(Message::note(&note));
+                    self.frontend.print(Message::warning(&note));
                     self.results.blind_spot = Some(note);
                 }
                 MonitorEvent::Note(_) | MonitorEvent::BlindSpot(_) => {}
@@ -308,7 +308,7 @@ impl<'a> Job<'a> {
             self.settle()?;
             let names = self.system.target().names();
             if names.len() < 2 {
-                self.frontend.print(Message::note(
+                self.frontend.print(Message::warning(
                     "fewer than two nodes are running, so there is no path to measure \
                      before the test",
                 ));
@@ -319,7 +319,7 @@ impl<'a> Job<'a> {
                 options: &|applied| self.frontend.measure_options(applied),
                 period: None,
                 is_interval_fixed: self.config.is_interval_fixed,
-                tolerance: self.config.tolerance,
+                tolerance: self.config.criteria.tolerance,
                 listener,
             };
             let result = measure_in_force(self.system.target(), settings);

@@ -12,7 +12,7 @@ use super::CiError;
 use longhaul_core::formats::{self, WithFormat};
 use longhaul_core::storage;
 use longhaul_network::timeline::StepSwitch;
-use longhaul_testbed::evidence::FaultRecord;
+use longhaul_testbed::evidence::{FaultRecord, JobCriteria};
 use longhaul_testbed::lateness::LatenessReport;
 use longhaul_testbed::port::DelayGap;
 
@@ -21,7 +21,6 @@ const JUNIT: &str = "junit.xml";
 const MEASUREMENT: &str = "measure.json";
 
 #[derive(Debug)]
-#[allow(clippy::struct_excessive_bools)] // The findings are independent.
 pub struct JobResults {
     started: SystemTime,
     command: Vec<String>,
@@ -39,7 +38,7 @@ pub struct JobResults {
     pub(super) faults: Vec<FaultRecord>,
     /// The late packets of the test, or `None` if it has not finished.
     pub(super) lateness: Option<LatenessReport>,
-    pub(super) requires_traffic: bool,
+    pub(super) criteria: JobCriteria,
     /// True if no packet was delayed during the test.
     pub(super) lacks_packets: bool,
     pub warnings: Vec<String>,
@@ -142,7 +141,7 @@ impl JobResults {
             blind_spot: None,
             faults: Vec::new(),
             lateness: None,
-            requires_traffic: false,
+            criteria: JobCriteria::default(),
             lacks_packets: false,
             warnings: Vec::new(),
             test: None,
@@ -185,19 +184,25 @@ impl JobResults {
         )
     }
 
+    fn excess_lateness(&self) -> Option<String> {
+        self.lateness?.excess(self.criteria.tolerance)
+    }
+
     /// Returns the most serious finding about the circumstances of the test.
     fn main_finding(&self) -> &'static str {
         if !self.gaps.is_empty() {
             "delays were missing meanwhile"
         } else if self.crashes.as_ref().is_some_and(|all| !all.is_empty()) {
             "a server exited meanwhile"
+        } else if self.excess_lateness().is_some() {
+            "the emulation was late meanwhile"
         } else if self.lacks_packets {
             "it sent no packet over a delayed path"
         } else if !self.is_proved {
             "the delays were not measured"
         } else if self.blind_spot.is_some() {
             "the delays could not be watched fully"
-        } else if self.faults.iter().any(|fault| fault.affected == 0) {
+        } else if self.faults.iter().any(|fault| fault.finding().is_some()) {
             "the delays held, but a fault affected nothing"
         } else {
             "the delays held"
@@ -286,7 +291,9 @@ impl JobResults {
             .error
             .clone()
             .map_or(CaseResult::Passed, CaseResult::Failed);
-        let held = match (self.without(&self.gaps), &self.blind_spot) {
+        let mut lapses: Vec<_> = self.gaps.iter().map(ToString::to_string).collect();
+        lapses.extend(self.excess_lateness());
+        let held = match (self.without(&lapses), &self.blind_spot) {
             (CaseResult::Passed, Some(why)) => CaseResult::Skipped(why),
             (held, _) => held,
         };
@@ -310,8 +317,10 @@ impl JobResults {
             .collect();
         let counts: Vec<_> = self.faults.iter().map(ToString::to_string).collect();
         for ((number, record), count) in (1..).zip(&self.faults).zip(&counts) {
-            let case = match record.packets {
-                0 if self.requires_traffic => CaseResult::Failed(count.clone()),
+            let case = match record.affected {
+                0 if record.requires_traffic && self.criteria.requires_traffic => {
+                    CaseResult::Failed(count.clone())
+                }
                 0 => CaseResult::Skipped(count),
                 _ => CaseResult::PassedWith(count),
             };

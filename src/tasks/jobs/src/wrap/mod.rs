@@ -279,15 +279,15 @@ impl WrappedNetwork {
         let drained = self.drain(lab, signals, on_long_wait);
         let faults = drained.and_then(|drained| {
             let faults = lab.faults()?;
+            let gaps = lab.gaps()?;
             self.reset_forwarded(lab)?;
-            Ok((drained, faults))
+            Ok((drained, faults, gaps))
         });
         let relays_other_hosts = self.relays_other_hosts();
         let capture_warning = self.recording.and_then(Recording::finish);
-        let (Drained { statuses, warning }, faults) = faults?;
+        let (Drained { statuses, warning }, faults, gaps) = faults?;
 
         let mut warnings: Vec<_> = warning.into_iter().chain(capture_warning).collect();
-        warnings.extend(summary::idle_faults(&faults));
         warnings.extend(summary::leftover_warning(&self.client));
         warnings.extend(self.relays.failures().iter().map(ToString::to_string));
         drop(self.control);
@@ -309,6 +309,8 @@ impl WrappedNetwork {
             summary.mark_other_hosts(&servers);
         }
         summary.warnings.extend(warnings);
+        summary.evidence.faults = faults;
+        summary.evidence.gaps = gaps;
         Ok(summary)
     }
 

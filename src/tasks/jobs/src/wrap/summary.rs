@@ -18,9 +18,10 @@ use longhaul_core::sanitize::OneLine;
 use longhaul_network::intended::Rules;
 use longhaul_shaping::{ProtocolPorts, TransportProtocol};
 use longhaul_tc::line::loopback::{BridgeActivity, ServerAddress};
-use longhaul_testbed::evidence::FaultRecord;
+use longhaul_testbed::evidence::JobEvidence;
 use longhaul_testbed::lateness::LatenessReport;
 use longhaul_testbed::phrases::first_items;
+use longhaul_testbed::port::CLEARED;
 
 #[derive(Debug, Clone, Default)]
 pub struct WrapSummary {
@@ -38,11 +39,13 @@ pub struct WrapSummary {
     pub relayed: BTreeSet<ProtocolPorts>,
     /// The ports that `--only` or `--except` has spared.
     pub spared: BTreeSet<ProtocolPorts>,
-    /// Packets that the emulation sent late or lost by mistake.
-    pub lateness: LatenessReport,
+    /// The observations by which the command's network is judged.
+    pub evidence: JobEvidence,
     /// Problems that the user must know about.
     pub warnings: Vec<String>,
     pub notes: Vec<String>,
+    /// True if the command has sent a packet to a selected server.
+    has_used_selection: bool,
 }
 
 impl WrapSummary {
@@ -98,12 +101,28 @@ impl WrapSummary {
                 .filter(|address| !selection.selects(*address))
                 .map(service_of)
                 .collect(),
-            lateness: report,
+            evidence: JobEvidence {
+                lateness: report,
+                idle_servers: unused,
+                ..JobEvidence::default()
+            },
+            has_used_selection: servers.iter().any(|server| selection.selects(*server)),
             notes: Vec::new(),
-            warnings: unused
-                .iter()
-                .map(|selector| format!("{selector} met no packet"))
-                .collect(),
+            warnings: Vec::new(),
+        }
+    }
+
+    /// Excuses what cannot have changed the result if `wrap` itself asked for no impairment.
+    ///
+    /// `clear` then removes only faults. The options then only name the servers that faults can
+    /// reach, and each fault has its own evidence, so it is enough that one server was used.
+    pub fn excuse_without_impairments(&mut self) {
+        let evidence = &mut self.evidence;
+        evidence.gaps.retain(|gap| gap.cause != CLEARED);
+        if self.has_used_selection {
+            let idle = evidence.idle_servers.drain(..);
+            self.warnings
+                .extend(idle.map(|option| format!("{option} met no packet")));
         }
     }
 
@@ -155,18 +174,6 @@ fn is_impaired(statuses: &[NodeStatus], server: ServerAddress) -> bool {
         || impairments(statuses, exact_service_of(server))
             .iter()
             .any(|path| !path.is_nothing())
-}
-
-/// Returns a warning for each fault that has affected nothing.
-pub(super) fn idle_faults(faults: &[FaultRecord]) -> Vec<String> {
-    let mut seen = BTreeSet::new();
-    faults
-        .iter()
-        .filter(|record| record.affected == 0 && seen.insert(&record.fault))
-        .map(|record| {
-            format!("{record}; check that the command uses this server while the fault lasts")
-        })
-        .collect()
 }
 
 fn file_identity(file: &Path) -> Option<(libc::dev_t, libc::ino_t)> {

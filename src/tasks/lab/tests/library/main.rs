@@ -6,6 +6,7 @@ mod mistakes;
 mod paths;
 mod programs;
 mod sockets;
+mod void_tests;
 
 use std::env;
 use std::fs::File;
@@ -24,10 +25,11 @@ fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// Returns a lab builder whose verification results do not depend on how busy the machine is.
+/// Returns a lab builder whose verification results do not depend on how busy the machine is. Most
+/// tests check a fault by `verify`, whose probes are no traffic.
 fn builder() -> Builder {
     namespaces::require();
-    Lab::builder().tolerance(0.0, ms(15))
+    Lab::builder().tolerance(0.0, ms(15)).require_traffic(false)
 }
 
 fn two_nodes(delay: Duration) -> Lab {

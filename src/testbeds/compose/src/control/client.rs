@@ -308,4 +308,10 @@ impl FaultWitness for RelayedProjectAdapter {
         // Only the holder plays timelines.
         Ok(())
     }
+
+    fn allow_idle(&mut self, first: usize) -> Result<(), TestbedError> {
+        self.client
+            .call(&ControlRequest::AllowIdle(first))
+            .map(drop)
+    }
 }

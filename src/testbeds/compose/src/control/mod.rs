@@ -49,6 +49,8 @@ pub(super) enum ControlRequest {
     Change(Box<ChangeRequest>),
     Survey,
     Evidence,
+    /// Lets the faults from this index to the latest affect nothing.
+    AllowIdle(usize),
     /// Replaces the delay table, after an `apply` by the test of `ci`.
     Apply {
         table: Box<EncodedTable>,

@@ -63,6 +63,10 @@ impl Reconciler {
             ControlRequest::Describe => self.describe(&**testbed).map(ControlReply::Description),
             ControlRequest::Rules => self.rules(&mut **testbed).map(ControlReply::Rules),
             ControlRequest::Evidence => Ok(ControlReply::Evidence(self.evidence(&mut **testbed))),
+            ControlRequest::AllowIdle(first) => {
+                self.allow_idle(first);
+                Ok(ControlReply::Evidence(None))
+            }
             ControlRequest::Survey => {
                 let nodes = self.project_nodes().cloned().unwrap_or_default();
                 survey(&self.project, &nodes, true).map(ControlReply::Survey)

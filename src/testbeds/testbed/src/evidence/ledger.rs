@@ -47,7 +47,7 @@ impl FaultLedger {
         for index in matching {
             let record = &mut self.records[index];
             if !is_cut || record.command != FaultCommand::Set {
-                record.add(packets);
+                record.affected += packets;
             }
         }
     }
@@ -64,13 +64,19 @@ impl FaultLedger {
         }
     }
 
+    pub(super) fn allow_idle(&mut self, first: usize) {
+        for record in self.records.iter_mut().skip(first) {
+            record.requires_traffic = false;
+        }
+    }
+
     pub(super) fn count_rejection(&mut self, server: usize, tally: &RejectionTally) {
         let Some((index, servers)) = self.rejections.get_mut(&tally.key) else {
             return;
         };
         let known = servers.entry(server).or_default();
         let record = &mut self.records[*index];
-        record.add(tally.total.saturating_sub(*known));
+        record.affected += tally.total.saturating_sub(*known);
         *known = tally.total.max(*known);
         if tally.uncounted.is_some() {
             record.uncounted.clone_from(&tally.uncounted);

@@ -4,22 +4,24 @@
 //! through which all changes pass reads these counters at each change, and credits the new packets
 //! to the faults that were in force for them.
 
+mod judgement;
 mod lab_paths;
 mod ledger;
 mod packet_counter;
 mod record;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::judgement::{JobCriteria, JobEvidence, JobFinding, JobVerdict, judge};
 pub use self::lab_paths::PathMeter;
 use self::ledger::FaultLedger;
 pub use self::packet_counter::PacketCounter;
 pub use self::record::{EffectUnit, FaultRecord};
-use longhaul_agent::protocol::RejectionTally;
+use longhaul_agent::protocol::{NodeStatus, RejectionTally};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_network::intended::{ActiveFault, PacketClass};
 
@@ -28,8 +30,19 @@ use longhaul_network::intended::{ActiveFault, PacketClass};
 pub struct TrafficEvidence {
     /// All faults, in the order of their start.
     pub faults: Vec<FaultRecord>,
-    /// The packets between all nodes, if they were counted all the time.
+    /// The packets on impaired paths, if they were counted all the time.
     pub packets: Option<u64>,
+}
+
+/// Returns the number of packets that have met an impairment, for each node that counts them.
+pub fn delayed_packets(statuses: &[Result<NodeStatus, String>]) -> Vec<u64> {
+    let counters = statuses
+        .iter()
+        .flatten()
+        .filter_map(|status| status.traffic);
+    counters
+        .map(|traffic| traffic.impaired + traffic.impaired_incoming)
+        .collect()
 }
 
 #[derive(Default)]
@@ -39,6 +52,9 @@ pub struct FaultMeter {
     counters: Vec<(usize, io::Result<PacketCounter>)>,
     addresses: BTreeMap<IpAddr, NodeIndex>,
     packets: BTreeMap<(NodeIndex, NodeIndex), u64>,
+    /// The paths whose packets add to `impaired`.
+    impaired_paths: BTreeSet<(NodeIndex, NodeIndex)>,
+    impaired: u64,
     has_failed: bool,
 }
 
@@ -66,6 +82,9 @@ impl FaultMeter {
                 {
                     *self.packets.entry((from, to)).or_default() += count;
                     self.ledger.add((from, to), class, count);
+                    if self.impaired_paths.contains(&(from, to)) {
+                        self.impaired += count;
+                    }
                 }
             }
         }
@@ -92,6 +111,16 @@ impl FaultMeter {
                 .extend(node.prefixes().iter().map(|prefix| (prefix.addr(), index)));
         }
         self.ledger.switch(faults);
+    }
+
+    /// Names the paths that [`TrafficEvidence::packets`] covers from now on.
+    pub fn set_impaired_paths(&mut self, paths: BTreeSet<(NodeIndex, NodeIndex)>) {
+        self.impaired_paths = paths;
+    }
+
+    /// Lets the faults from the index `first` to the latest affect nothing.
+    pub fn allow_idle(&mut self, first: usize) {
+        self.ledger.allow_idle(first);
     }
 
     pub fn counts_packets(&self) -> bool {
@@ -124,7 +153,7 @@ impl FaultMeter {
     pub fn evidence(&self) -> TrafficEvidence {
         TrafficEvidence {
             faults: self.ledger.records().to_vec(),
-            packets: (!self.has_failed).then(|| self.packets.values().sum()),
+            packets: (!self.has_failed).then_some(self.impaired),
         }
     }
 }

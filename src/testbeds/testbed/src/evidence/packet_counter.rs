@@ -1,7 +1,7 @@
 //! An nftables table that counts the packets which a network namespace sends to each address.
 //!
 //! Only the ports of services become part of a key, so that new connections add no elements.
-//! Acknowledgements and keepalives do not count, as they say nothing about a program.
+//! A TCP segment counts only with data or a SYN. The others may follow from an earlier request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -103,7 +103,7 @@ impl PacketCounter {
                 .unless(Protocol, &[TransportProtocol::Tcp.number()])
                 .jump(COUNT),
         );
-        rules.extend(Rule::non_empty_segments().map(|rule| rule.jump(COUNT)));
+        rules.extend(Rule::data_or_syn().map(|rule| rule.jump(COUNT)));
 
         for (set, family, ports) in SETS {
             let key = [&[Source(family), Destination(family), Protocol], ports].concat();

@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::json;
 
 use longhaul_core::sanitize::OneLine;
 use longhaul_network::intended::FaultCommand;
@@ -17,19 +18,36 @@ pub enum EffectUnit {
 }
 
 /// One fault, from its start to its end.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct FaultRecord {
     pub command: FaultCommand,
     /// The fault in words, such as `partition between a and b`.
     pub fault: String,
     pub affected: u64,
     pub unit: EffectUnit,
-    /// Equals `affected` in any unit, as the manual documents both fields.
-    pub packets: u64,
     #[serde(rename = "active")]
     pub is_active: bool,
     /// The reason why the count may be too low.
     pub uncounted: Option<String>,
+    /// False if the test expects that the fault may affect nothing.
+    pub requires_traffic: bool,
+}
+
+impl Serialize for FaultRecord {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let document = json!({
+            "command": self.command,
+            "fault": self.fault,
+            "affected": self.affected,
+            "unit": self.unit,
+            "packets": self.affected,
+            "active": self.is_active,
+            "uncounted": self.uncounted,
+            "requires_traffic": self.requires_traffic,
+            "finding": self.finding(),
+        });
+        document.serialize(serializer)
+    }
 }
 
 impl FaultRecord {
@@ -50,19 +68,22 @@ impl FaultRecord {
             fault: format!("{name} {target}"),
             affected,
             unit,
-            packets: affected,
             is_active: false,
             uncounted: None,
+            requires_traffic: true,
         }
     }
 
-    pub(super) fn add(&mut self, count: u64) {
-        self.affected += count;
-        self.packets = self.affected;
+    pub(super) fn has_met_traffic(&self) -> bool {
+        self.affected > 0 && self.unit != EffectUnit::Programs
     }
 
-    /// Returns the advice for a fault without effect.
-    pub fn advice(&self) -> &'static str {
+    /// Describes the fault if it should have affected something, but has not.
+    pub fn finding(&self) -> Option<String> {
+        (self.requires_traffic && self.affected == 0).then(|| format!("{self}; {}", self.advice()))
+    }
+
+    fn advice(&self) -> &'static str {
         match self.unit {
             EffectUnit::Packets => "check that the test uses these paths while the fault lasts",
             EffectUnit::Connections => {

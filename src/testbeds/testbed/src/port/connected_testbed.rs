@@ -224,6 +224,14 @@ impl ConnectedTestbed {
         }
     }
 
+    /// Lets the faults from the index `first` to the latest affect nothing.
+    pub fn allow_idle(&mut self, first: usize) -> Result<(), TestbedError> {
+        match self.adapter.fault_witness() {
+            Some(witness) => witness.allow_idle(first),
+            None => Ok(()),
+        }
+    }
+
     pub fn evidence(&mut self) -> Result<Option<TrafficEvidence>, TestbedError> {
         match self.adapter.fault_witness() {
             Some(witness) => witness.evidence(&mut *self.testbed),
@@ -289,11 +297,7 @@ impl ConnectedTestbed {
 
     /// Returns the number of packets that each node has delayed so far.
     pub fn delayed_packets(&mut self) -> Result<Vec<u64>, TestbedError> {
-        let statuses = self.testbed.statuses()?;
-        let known = statuses.iter().flatten();
-        Ok(known
-            .filter_map(|status| Some(status.traffic?.packets))
-            .collect())
+        Ok(crate::evidence::delayed_packets(&self.testbed.statuses()?))
     }
 
     /// Returns the lateness that [`watch`](Self::watch) has seen since the last call.

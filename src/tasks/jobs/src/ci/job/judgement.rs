@@ -1,12 +1,12 @@
 //! Decides whether the result of a finished test can be trusted.
 
 use super::Job;
+use crate::OPT_OUT;
 use crate::ci::CiError;
 use longhaul_compose::is_compose;
 use longhaul_core::message::Message;
-use longhaul_testbed::evidence::EffectUnit;
-
-const NO_PACKETS: &str = "no packet was delayed during the test";
+use longhaul_network::intended::{ActiveFault, FaultCommand};
+use longhaul_testbed::evidence::{FaultRecord, JobEvidence, judge};
 
 impl Job<'_> {
     /// Returns counters that grow with the traffic between nodes. Those of the agents serve only if
@@ -19,44 +19,67 @@ impl Job<'_> {
         }
     }
 
-    /// Reports the evidence, and returns the reasons why the test proves nothing.
-    pub(super) fn judge(&mut self, packets_before: &[u64]) -> Result<Vec<CiError>, CiError> {
+    fn has_delays(&self) -> bool {
+        let table = &self.config.delays.table;
+        table.beyond_delay().is_some()
+            || table
+                .matrix()
+                .delays()
+                .iter()
+                .any(|delay| delay.as_nanos() > 0)
+    }
+
+    fn faults(&mut self) -> Result<Vec<FaultRecord>, CiError> {
         let mut faults = self.system.target().evidence()?.unwrap_or_default().faults;
         faults.append(&mut self.results.faults);
-        let mut unused = Vec::new();
-        for record in &faults {
-            if record.affected > 0 {
-                self.frontend.print(Message::result(record.to_string()));
-            } else {
-                self.warn(format!("{record}; {}", record.advice()));
-                unused.push(record.to_string());
-            }
-        }
-        if self.results.gaps.is_empty()
+        // A test may be shorter than its timeline, but must see some of it.
+        let has_missed_steps = self.results.steps.iter().any(|step| step.applied.is_none());
+        if has_missed_steps
             && faults
                 .iter()
-                .all(|record| record.affected == 0 || record.unit == EffectUnit::Programs)
-            && !packets_before.is_empty()
-            && packets_before == self.delayed_packets()?
+                .all(|record| record.command != FaultCommand::Timeline)
         {
-            self.results.lacks_packets = true;
-            let advice = self.system.advice_without_packets();
-            self.frontend
-                .print(Message::warning(format!("{NO_PACKETS}; {advice}")));
-            if unused.is_empty() {
-                unused.push(NO_PACKETS.to_owned());
-            }
+            let changes = ActiveFault::from_timeline(None);
+            faults.push(FaultRecord::new(changes.command, &changes.target, 0));
         }
-        let lateness = self.system.target().take_lateness_now();
-        if let Some(note) = lateness.note() {
-            self.frontend.print(note);
+        Ok(faults)
+    }
+
+    /// Reports the evidence, and returns the reasons why the test proves nothing.
+    pub(super) fn judge(&mut self, packets_before: &[u64]) -> Result<Vec<CiError>, CiError> {
+        let is_idle = self.has_delays()
+            && !packets_before.is_empty()
+            && packets_before == self.delayed_packets()?;
+        let evidence = JobEvidence {
+            gaps: self.results.gaps.clone(),
+            crashes: self.system.crashes().unwrap_or_default(),
+            lateness: self.system.target().take_lateness_now(),
+            faults: self.faults()?,
+            idle_delays: is_idle.then(|| self.system.advice_without_packets()),
+            ..JobEvidence::default()
+        };
+        let verdict = judge(&evidence, self.config.criteria);
+        for record in evidence
+            .faults
+            .iter()
+            .filter(|record| record.finding().is_none())
+        {
+            self.frontend.print(Message::result(record.to_string()));
         }
-        self.results.lateness = Some(lateness);
-        self.results.faults = faults;
-        self.results.requires_traffic = self.config.requires_traffic;
+        for remark in &verdict.remarks {
+            self.frontend.print(remark.clone());
+            let warning = remark.text.strip_prefix("warning: ");
+            self.results.warnings.extend(warning.map(str::to_owned));
+        }
+
+        let has_crashes = !evidence.crashes.is_empty();
+        self.results.lacks_packets = evidence.lacks_packets();
+        self.results.lateness = Some(evidence.lateness);
+        self.results.faults = evidence.faults;
+        self.results.criteria = self.config.criteria;
         self.results.is_judged = true;
+
         // A repeated run must not replace the message of a crash.
-        let has_crashes = self.system.crashes().is_some_and(|all| !all.is_empty());
         let (hiding, harmless): (Vec<_>, Vec<_>) = self
             .system
             .repeated_runs()
@@ -68,18 +91,16 @@ impl Job<'_> {
         for run in harmless {
             self.warn(run.to_string());
         }
-        let no_traffic = unused
-            .split_first()
-            .filter(|_| self.config.requires_traffic)
-            .map(|(first, others)| CiError::NoTraffic {
-                first: first.clone(),
-                others: others.len(),
-            });
-        let repeated = hiding.into_iter().map(CiError::RepeatedRun);
-        Ok(repeated
-            .chain(self.objections())
-            .chain(no_traffic)
-            .collect())
+
+        let mut objections: Vec<_> = hiding.into_iter().map(CiError::RepeatedRun).collect();
+        // A lack of nodes explains a lack of traffic, but no gap or crash.
+        let has_broken = has_crashes || !self.results.gaps.is_empty();
+        if self.max_nodes < 2 && !has_broken {
+            objections.push(CiError::NothingDelayed);
+        } else {
+            objections.extend(verdict.lines(OPT_OUT).into_iter().map(CiError::Void));
+        }
+        Ok(objections)
     }
 
     /// Checks a test that has passed against the engine's record of its container. A script gets
@@ -96,25 +117,5 @@ impl Job<'_> {
     fn warn(&mut self, warning: String) {
         self.frontend.print(Message::warning(&warning));
         self.results.warnings.push(warning);
-    }
-
-    fn objections(&self) -> Vec<CiError> {
-        let mut objections = Vec::new();
-        if let [first, others @ ..] = self.results.gaps.as_slice() {
-            objections.push(CiError::Gaps {
-                first: first.clone(),
-                others: others.len(),
-            });
-        }
-        if let Some([first, others @ ..]) = self.system.crashes().as_deref() {
-            objections.push(CiError::Crashes {
-                first: first.clone(),
-                others: others.len(),
-            });
-        }
-        if self.max_nodes < 2 {
-            objections.push(CiError::NothingDelayed);
-        }
-        objections
     }
 }
