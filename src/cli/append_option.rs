@@ -33,6 +33,10 @@ impl AppendArgs {
 }
 
 impl Recorder {
+    pub(super) const fn is_recording(&self) -> bool {
+        self.0.is_some()
+    }
+
     pub(super) fn into_inner(self) -> Option<TraceRecorder> {
         self.0
     }

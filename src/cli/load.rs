@@ -54,8 +54,8 @@ Latency is measured from a request's scheduled send time, so a stalled server af
 that was due meanwhile (no coordinated omission). A request is good if its status is 2xx and its
 latency is within --slo. Ctrl-C stops the load and reports the results; a second Ctrl-C exits.
 
-Exit code: 0 requests were sent on schedule; 1 they were sent too late, or a client had fewer good
-requests than --at-least requires; 2 input or system error; 130 Ctrl-C.")]
+Exit code: 0 requests were sent on schedule; 1 they were sent too late, none got a 2xx response, or
+a client had fewer good requests than --at-least requires; 2 input or system error; 130 Ctrl-C.")]
 pub(super) struct LoadArgs {
     /// Target, as http://HOST:PORT/PATH
     #[arg(value_name = "URL")]

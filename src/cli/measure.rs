@@ -42,6 +42,8 @@ Examples:
   longhaul measure --kube --csv cluster.csv       # the agents' latest results
   longhaul measure --kube --probes 20             # probe now, check the delays
 
+Without applied delays, this prints the latencies, and judges only whether probes arrive.
+
 Exit code: 0 every path is within tolerance of its applied delay; 1 some are not,
 or a node is missing (the others are still measured); 2 some could not
 be judged (busy machine, too few probes), or an input or system error;
@@ -114,8 +116,13 @@ fn measure_now(
     let mut result = result.map_err(|error| record_gap(error.into()))?;
     drop(awake);
     progress.finish();
-    if args.require_delays && result.lacks_delays() {
+    if args.require_delays && !result.judges_delays {
         result.comparison.verdict = longhaul_measure::Verdict::Fail;
+        result.notes.push(Message::failure(
+            "no delays are applied; run `longhaul apply` first",
+        ));
+    } else if !recorder.is_recording() {
+        result.notes.extend(result.no_delays_warning());
     }
     if !result.comparison.interrupted {
         recorder.record(started, || PathSample::from_live(&result))?;
@@ -147,13 +154,7 @@ pub(super) fn json(result: &LiveMeasurement) -> String {
         comparison,
         check,
     );
-    with_unjudged(
-        formats::MEASURE,
-        json,
-        &result.expected.unjudged(comparison, check),
-        &[],
-        &[],
-    )
+    with_unjudged(formats::MEASURE, json, &result.unjudged(), &[], &[])
 }
 
 fn print(result: &LiveMeasurement, out: &mut dyn Write) -> io::Result<()> {

@@ -331,7 +331,7 @@ impl RemoteTestbedArgs {
     }
 
     /// Fails if only one host or container is named.
-    fn require_paths(&self) -> anyhow::Result<()> {
+    pub(super) fn require_paths(&self) -> anyhow::Result<()> {
         if let Some(inventory) = self.inventory()?
             && let [host] = inventory.hosts.as_slice()
         {

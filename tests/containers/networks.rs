@@ -52,6 +52,7 @@ fn is_untouched(engine: &Engine) -> bool {
 fn each_network_is_delayed_and_verified() {
     in_own_namespaces(|| {
         let engine = shop();
+        run(&engine, "apply net.csv --for 10m", 0);
         let output = run(&engine, "verify -v net.csv --output proof", 0);
         assert!(output.contains("all 4 paths are "), "{output}");
         assert!(
@@ -59,7 +60,6 @@ fn each_network_is_delayed_and_verified() {
         );
         assert!(output.contains("delivered from 3 nodes"), "{output}");
 
-        run(&engine, "apply net.csv --for 10m", 0);
         expect(&engine, "web", API_FRONT, 25.0);
         expect(&engine, "db", API_BACK, 45.0);
         run(&engine, "set api db --delay 40ms", 0);

@@ -9,8 +9,8 @@ hosts:
   - {name: b, container: podman/two}
 END
 printf ',a,b\na,0,30\nb,20,0\n' > net.csv
-"$LONGHAUL" verify --hosts shop.yaml net.csv --output v
 "$LONGHAUL" apply --hosts shop.yaml net.csv --for 5m
+"$LONGHAUL" verify --hosts shop.yaml net.csv --output v
 podman restart --time 0 two
 address=$(podman inspect two --format '{{.NetworkSettings.IPAddress}}')
 for _ in $(seq 100); do

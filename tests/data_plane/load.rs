@@ -351,7 +351,9 @@ fn distinguishes_kinds_of_failure() {
             GENEROUS_LIMIT,
         ],
     );
+    assert_eq!(output.status.code(), Some(1));
     let text = String::from_utf8(output.stdout).unwrap();
+    assert!(text.contains("FAIL: no request succeeded"), "{text}");
     assert!(
         text.contains("4 failed") && text.contains("connect: Connection refused"),
         "{text}"

@@ -79,31 +79,35 @@ fn concurrent_applies_do_not_mix() {
     });
 }
 
+/// An ssh wrapper that drops `apply` requests to one host, so that the command keeps its lock.
+const DEAF: &str = "\
+deaf=$1 config=$2
+shift 2
+case \"$*\" in *\"-- $deaf \"*) ;; *) exec ssh -F \"$config\" \"$@\" ;; esac
+while read -r line; do
+  case $line in *'{\"apply\"'*) touch \"$0.dropped\"; continue ;; esac
+  printf '%s\\n' \"$line\"
+done | ssh -F \"$config\" \"$@\"
+";
+
 #[test]
-fn verify_holds_lock_until_lease_expires() {
+fn change_holds_lock_until_lease_expires() {
     in_own_namespaces(|| {
         let fixture = Fixture::new(3);
         fixture.inventory("edge.yaml", by_v4, addresses);
         fixture.write("short.csv", SHORT);
         fixture.write("long.csv", LONG);
-        let log = fixture.path("verify.txt");
-        // This takes about 40 s, longer than other commands wait for the lock.
-        let verify = [
-            "verify",
-            "--hosts",
-            "edge.yaml",
-            "short.csv",
-            "--output",
-            "v",
-            "--probes",
-            "200",
-            "--interval",
-            "200ms",
-        ];
-        let verifying = fixture.start(&verify, &log);
+        fixture.write("deaf.sh", DEAF);
+        let inventory = std::fs::read_to_string(fixture.path("edge.yaml")).unwrap();
+        let deaf = format!("[sh, {}, {}, ", fixture.path("deaf.sh").display(), v4(2));
+        fixture.write("deaf.yaml", &inventory.replace("[ssh, -F, ", &deaf));
+        // This awaits the answer for longer than other commands wait for the lock.
+        let apply = ["apply", "--hosts", "deaf.yaml", "short.csv", "--for", "1h"];
+        let stuck = fixture.start(&apply, &fixture.path("stuck.txt"));
         let deadline = Instant::now() + Duration::from_secs(60);
-        while fixture.ping_ms(0, 1) < 40.0 {
+        while !fixture.path("deaf.sh.dropped").exists() {
             assert!(Instant::now() < deadline, "nothing is applied");
+            std::thread::sleep(Duration::from_millis(10));
         }
         let start = Instant::now();
         let (_, error) = fixture.run_expecting(
@@ -133,7 +137,7 @@ fn verify_holds_lock_until_lease_expires() {
         );
         // An unresponsive command loses the lock when its lease expires, and the next command
         // acquires it.
-        verifying.signal(Signal::SIGSTOP);
+        stuck.signal(Signal::SIGSTOP);
         fixture.run_expecting(
             &[
                 "apply",
@@ -147,8 +151,8 @@ fn verify_holds_lock_until_lease_expires() {
             0,
         );
         assert!(pings(&fixture).iter().all(|ms| *ms >= 120.0));
-        verifying.signal(Signal::SIGKILL);
-        assert_eq!(verifying.end(), None);
+        stuck.signal(Signal::SIGKILL);
+        assert_eq!(stuck.end(), None);
         assert!(pings(&fixture).iter().all(|ms| *ms >= 120.0));
     });
 }

@@ -226,11 +226,15 @@ fn killed_client_leaves_no_delays() {
 }
 
 #[test]
-fn verify_writes_results_and_cleans_up() {
+fn verify_writes_results_and_keeps_the_delays() {
     in_own_namespaces(|| {
         let fixture = Fixture::new(3);
         fixture.inventory("edge.yaml", by_v4, addresses);
         fixture.write("net.csv", MATRIX);
+        fixture.run_expecting(
+            &["apply", "--hosts", "edge.yaml", "net.csv", "--for", "1h"],
+            0,
+        );
         let verify = [
             "verify",
             "-v",
@@ -259,12 +263,7 @@ fn verify_writes_results_and_cleans_up() {
             text.contains("large packets: delivered from 3 nodes"),
             "{text}"
         );
-        for host in 0..3 {
-            assert!(
-                fixture.is_clear_within(host, Duration::from_secs(1)),
-                "host {host}"
-            );
-        }
+        assert!(text.ends_with("; on testbed `edge`\n"), "{text}");
         // Small probes still pass this MTU.
         fixture.on(1, "ip link set eth0 mtu 1300");
         let (text, _) = fixture.run_expecting(&verify, 1);
@@ -273,21 +272,6 @@ fn verify_writes_results_and_cleans_up() {
             "{text}"
         );
         fixture.on(1, "ip link set eth0 mtu 1500");
-        fixture.run_expecting(
-            &[
-                "apply",
-                "--hosts",
-                "edge.yaml",
-                "net.csv",
-                "--detach",
-                "--for",
-                "1h",
-            ],
-            0,
-        );
-        // Delays that are in force are measured, and stay.
-        let (printed, _) = fixture.run_expecting(&verify, 0);
-        assert!(printed.ends_with("; on testbed `edge`\n"), "{printed}");
         fixture.assert_round_trip(0, 1, 100.0);
         fixture.run_expecting(&["clear", "--hosts", "edge.yaml"], 0);
     });
@@ -299,6 +283,10 @@ fn hosts_with_separate_clocks_measure_round_trips() {
         let fixture = Fixture::with_separate_kernels(2);
         fixture.inventory("edge.yaml", by_v4, addresses);
         fixture.write("net.csv", "0,60\n10,0\n");
+        fixture.run_expecting(
+            &["apply", "--hosts", "edge.yaml", "net.csv", "--for", "1h"],
+            0,
+        );
         let (text, _) = fixture.run_expecting(
             &[
                 "verify",

@@ -126,6 +126,7 @@ fn measures_the_others(fixture: &Fixture, reason: &str) {
         "edge.yaml",
         "--csv",
         "m.csv",
+        "--force",
         "--json",
         "m.json",
         WIDE[0],
@@ -224,6 +225,10 @@ fn watches_the_others(fixture: &Fixture, reason: &str) {
 fn verify_measures_remaining_hosts() {
     in_own_namespaces(|| {
         let mut fixture = four_hosts();
+        fixture.run_expecting(
+            &["apply", "--hosts", "edge.yaml", "net.csv", "--for", "1h"],
+            0,
+        );
         // Stop the first host, to show that it has no special role.
         fixture.end_server(0);
         let verify = [
@@ -262,15 +267,10 @@ fn verify_measures_remaining_hosts() {
         let samples = std::fs::read_to_string(fixture.path("v/samples.csv")).unwrap();
         assert_eq!(
             samples.lines().count(),
-            1 + 6 * 5,
-            "unsent probes are not samples"
+            1 + (6 + 3) * 5,
+            "the missing host is pinged, but its unsent probes are not samples"
         );
-        for host in 1..4 {
-            assert!(
-                fixture.is_clear_within(host, Duration::from_secs(1)),
-                "host {host}"
-            );
-        }
+        fixture.assert_round_trip(1, 2, 60.0);
     });
 }
 
@@ -304,6 +304,11 @@ fn wait_for_echoes(fixture: &Fixture, host: usize, count: u64) {
 fn lost_hosts_fail_only_their_paths() {
     in_own_namespaces(|| {
         let fixture = four_hosts();
+        fixture.run_expecting(
+            &["apply", "--hosts", "edge.yaml", "net.csv", "--for", "1h"],
+            0,
+        );
+        let echoes = echo_count(&fixture, 0);
         let log = fixture.path("verify.txt");
         let arguments = [
             "verify",
@@ -318,8 +323,7 @@ fn lost_hosts_fail_only_their_paths() {
             "100ms",
         ];
         let verifying = fixture.start(&[&arguments[..], &WIDE].concat(), &log);
-        // Wait until the baseline measurement, with 4 probes per path, is over.
-        wait_for_echoes(&fixture, 0, 30);
+        wait_for_echoes(&fixture, 0, echoes + 18);
         // Kill all processes of one host, and disconnect another.
         for pid in fixture.processes(2) {
             kill(pid, Signal::SIGKILL).unwrap();
@@ -344,11 +348,6 @@ fn lost_hosts_fail_only_their_paths() {
             (missing.len(), passed),
             (10, vec!["n1n2".to_owned(), "n2n1".to_owned()])
         );
-        for host in 0..2 {
-            assert!(
-                fixture.is_clear_within(host, Duration::from_secs(1)),
-                "host {host}"
-            );
-        }
+        fixture.assert_round_trip(0, 1, 60.0);
     });
 }

@@ -105,8 +105,8 @@ fn proofs_cover_every_impaired_network() {
 
 fn assert_proofs(site: &Site, code: i32) {
     let options = "-v --hosts h1,h2 --probes 5 --tolerance 0%,45ms";
-    let verified = site.run(&format!("verify net.csv --output v{code} {options}"), code);
     site.run("apply net.csv --for 10m --hosts h1,h2", 0);
+    let verified = site.run(&format!("verify net.csv --output v{code} {options}"), code);
     let measured = site.run(&format!("measure {options}"), code);
     site.run("clear --hosts h1,h2", 0);
     for printed in [verified, measured] {

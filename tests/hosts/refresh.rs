@@ -103,16 +103,20 @@ fn host_that_missed_a_new_matrix_fails_status_and_verify() {
 }
 
 #[test]
-fn verify_can_require_delays() {
+fn hosts_without_delays_do_not_pass() {
     in_own_namespaces(|| {
         let site = Site::new(Layout::Flat, 2);
-        let verify = "verify net.csv --probes 3 --tolerance 45ms --hosts h1,h2";
+        // The delays are within this tolerance of none.
+        let options = "--probes 3 --tolerance 1s --hosts h1,h2";
 
-        assert_line(&site.run(verify, 0), &["PASS", "only for this test"]);
-        assert_line(
-            &site.run(&format!("{verify} --require-delays"), 1),
-            &["FAIL"],
-        );
+        for option in ["", " --require-delays"] {
+            let printed = site.run(&format!("verify net.csv {options}{option}"), 1);
+            assert_line(&printed, &["has no delays", "longhaul apply"]);
+        }
+        for command in [&format!("measure {options}"), "status --hosts h1,h2"] {
+            let printed = site.run(command, 0);
+            assert!(!printed.contains("PASS"), "{printed}");
+        }
         site.wait_until_clean();
     });
 }

@@ -439,3 +439,46 @@ fn measurement_during_replay_survives_lost_host() {
         }
     });
 }
+
+#[test]
+fn replay_ends_once_its_measurement_fails() {
+    in_own_namespaces(|| {
+        let fixture = Fixture::new(3);
+        hosts(&fixture);
+        fixture.inventory("edge.yaml", by_v4, |host| {
+            format!("addresses: [{}]", by_v4(host))
+        });
+
+        let arguments = replay("1h", &["--measure", "--ipv6", "--output", "m"]);
+        let (_, error) = fixture.run_expecting(&arguments, 2);
+
+        assert!(
+            error.contains("cannot measure during the replay"),
+            "{error}"
+        );
+        for host in 0..3 {
+            assert!(
+                fixture.is_clear_within(host, Duration::from_secs(30)),
+                "host {host}"
+            );
+        }
+    });
+}
+
+#[test]
+fn replay_ends_once_no_path_is_left_to_measure() {
+    in_own_namespaces(|| {
+        let fixture = Fixture::new(3);
+        hosts(&fixture);
+        let log = fixture.path("replay.txt");
+        let mut replaying = fixture.start(&replay("1h", &["--measure", "--output", "m"]), &log);
+        replaying.wait_for_output(&log, "   1  +0s");
+
+        for pid in [1, 2].into_iter().flat_map(|host| fixture.processes(host)) {
+            kill(pid, Signal::SIGKILL).unwrap();
+        }
+
+        assert!(matches!(replaying.end(), Some(1 | 2)));
+        assert!(fixture.is_clear_within(0, Duration::from_secs(30)));
+    });
+}

@@ -228,3 +228,25 @@ fn other_mac_address_is_reported_and_keeps_downlink() {
         user.succeed(&["lab", "down"]);
     }
 }
+
+#[test]
+fn node_without_its_address_is_drift() {
+    skip_without_namespaces!();
+    for user in User::all() {
+        up(&user, "auto");
+        for address in ["10.77.0.2/16", "fd4c:48::2/64"] {
+            shell(&user, "b", &format!("ip address del {address} dev eth0"));
+            let status = user.run(&["status"]);
+            let text = String::from_utf8_lossy(&status.stdout);
+            let remedy = format!("ip address add {address} dev eth0");
+            assert!(
+                status.status.code() == Some(1) && text.contains(&remedy),
+                "{text}"
+            );
+
+            shell(&user, "b", &remedy);
+            user.succeed(&["status"]);
+        }
+        user.succeed(&["lab", "down"]);
+    }
+}

@@ -119,16 +119,90 @@ fn sequences_of_changes_agree_with_the_model() {
 }
 
 #[test]
-fn lab_verify_fails_for_a_named_lab_that_does_not_run() {
+fn only_plain_verify_starts_a_lab() {
     skip_without_namespaces!();
     let user = User::all().pop().unwrap();
     user.write("net.csv", ",a,b\na,0,1\nb,1,0\n");
-    let verify = ["lab", "verify", "net.csv", "--probes=2", "--tolerance=1s"];
+    let options = ["net.csv", "--probes=2", "--tolerance=1s"];
+    let assert_all = |code, text: &str| {
+        for command in [
+            &["lab", "verify"][..],
+            &["verify", "--name=net"],
+            &["verify", "--require-delays"],
+        ] {
+            let output = user.run(&[command, &options].concat());
+            let printed = super::user::describe(&output);
+            assert!(
+                output.status.code() == Some(code) && printed.contains(text),
+                "{printed}"
+            );
+        }
+    };
 
-    let named = user.run(&[&verify[..], &["--name=net"]].concat());
-    let unnamed = user.run(&verify);
+    assert_all(2, "lab");
+    user.succeed(&["lab", "up", "net.csv", "--detach"]);
+    assert_all(0, "; on lab `net`");
+    let refused = user.fail(&["lab", "verify", "net.csv", "--backend=userspace"], 2);
+    assert!(refused.contains("`longhaul apply`"), "{refused}");
+    user.succeed(&["clear"]);
+    assert_all(1, "has no delays; run `longhaul apply` with net.csv first");
+    user.succeed(&["lab", "down"]);
+}
 
-    assert_eq!(named.status.code(), Some(2), "{named:?}");
-    let warning = String::from_utf8_lossy(&unnamed.stderr);
-    assert!(unnamed.status.success() && warning.contains("no lab is running"));
+#[test]
+fn lab_without_delays_gets_no_pass() {
+    skip_without_namespaces!();
+    let user = User::all().pop().unwrap();
+    user.succeed(&["lab", "up", "a,b,c", "--delay=5ms", "--detach"]);
+    for change in [&["clear"][..], &["partition", "a", "b"]] {
+        user.succeed(change);
+        for command in [
+            &["measure"][..],
+            &["measure", "-v"],
+            &["measure", "-q"],
+            &["status"],
+        ] {
+            let printed = user.succeed(command);
+            assert!(
+                printed.contains("no delays are applied") && !printed.contains("PASS"),
+                "{printed}"
+            );
+        }
+    }
+
+    let watched = user.fail(&["watch", "--rounds=1", "-q"], 0);
+    assert!(watched.starts_with("warning: no delays"), "{watched}");
+    let result: serde_json::Value =
+        serde_json::from_str(&user.succeed(&["measure", "--json"])).unwrap();
+    let unjudged = result["summary"]["not_judged"].as_array().unwrap();
+    assert!(
+        unjudged
+            .iter()
+            .any(|it| it["what"] == "delay" && it["paths"] == 6),
+        "{unjudged:?}"
+    );
+    assert_eq!(user.succeed(&["measure", "--append=day.csv", "-q"]), "");
+    user.succeed(&["lab", "down"]);
+}
+
+#[test]
+fn quiet_pass_names_what_was_not_judged() {
+    skip_without_namespaces!();
+    let user = User::all().pop().unwrap();
+    user.succeed(&[
+        "lab",
+        "up",
+        "a,b",
+        "--delay=5ms",
+        "--rate=100mbit",
+        "--detach",
+    ]);
+
+    let printed = user.succeed(&["measure", "--tolerance=1s", "-q"]);
+
+    assert!(
+        printed.starts_with("not judged: rate on 2 paths"),
+        "{printed}"
+    );
+    user.succeed(&["lab", "down"]);
 }

@@ -172,6 +172,7 @@ fn quiet_success_prints_only_data_and_warnings() {
         "partition oslo",
         "status",
         "heal",
+        "set --clear",
         "measure WIDE",
         "watch --rounds 1 WIDE",
         "replay far.csv farther.csv --every 1s",

@@ -164,7 +164,7 @@ fn commands_name_what_they_replace() {
     let removed = "the cut on 2 paths, partition `between a and b`";
     lab.run("partition a b");
     assert!(notes("apply net.csv --dry-run").contains(&format!("would remove {removed}")));
-    assert!(notes("apply net.csv").contains(&format!("removes {removed}")));
+    assert!(notes("apply net.csv --quiet").contains(&format!("warning: this removes {removed}")));
     lab.send("a", "b");
     assert_eq!(lab.received("b"), 1);
     assert!(!notes("apply net.csv --loss 1%").contains(removed));
@@ -195,7 +195,7 @@ fn rules_do_not_count_as_required_delays() {
     let has_no_delays = || {
         let output = lab.0.run(&["measure", "--require-delays", "--probes", "3"]);
         let text = String::from_utf8_lossy(&output.stdout);
-        let has_note = text.contains("note: no delays are applied");
+        let has_note = text.contains("no delays are applied");
         assert!(!has_note || output.status.code() == Some(1), "{output:?}");
         has_note
     };

@@ -5,6 +5,7 @@ use std::process::Stdio;
 
 use longhaul_harness::{accuracy, skip_without_namespaces};
 
+use super::host::eventually;
 use super::host::pause;
 use super::ping::assert_round_trip;
 use super::user::{User, describe};
@@ -724,4 +725,38 @@ fn replay_without_measurement_needs_no_writable_directory() {
     let output = replay.current_dir("/proc").output().unwrap();
     user.succeed(&["lab", "down"]);
     assert!(output.status.success(), "{}", describe(&output));
+}
+
+#[test]
+fn replay_of_several_days_is_measured() {
+    skip_without_namespaces!();
+    let user = User::all().pop().unwrap();
+    lab(&user);
+    let mut replay = user
+        .command(&[
+            "replay",
+            "--every=40h",
+            "low.csv",
+            "high.csv",
+            "--measure",
+            "--output=out",
+        ])
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut stdout = std::io::BufReader::new(replay.stdout.take().unwrap());
+    let mut printed = String::new();
+    while switches(&printed).is_empty() {
+        assert!(stdout.read_line(&mut printed).unwrap() > 0, "{printed}");
+    }
+    let packets = packets_of_n3(&user);
+    eventually("probes are sent", || packets_of_n3(&user) >= packets + 6);
+
+    let pid = nix::unistd::Pid::from_raw(i32::try_from(replay.id()).unwrap());
+    nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT).unwrap();
+    stdout.read_to_string(&mut printed).unwrap();
+
+    assert_eq!(replay.wait().unwrap().code(), Some(130), "{printed}");
+    assert_ne!(samples(&read_output(&user, "samples.csv")).len(), 0);
+    user.succeed(&["lab", "down"]);
 }

@@ -281,10 +281,15 @@ fn nodes_can_mix_backends() {
     );
 }
 
-/// Waits until the first node of a lab has delayed this many packets.
-fn until_packets(user: &User, lab: &str, count: u64) {
+/// Waits until the first node of the lab of `verify`, or else of `stays`, has delayed this many
+/// packets.
+fn until_packets(user: &User, count: u64) {
     eventually("the first node delays packets", || {
-        let output = user.run(&["status", "--name", lab, "--json"]);
+        let labs = user.succeed(&["lab", "list"]);
+        let temporary = labs
+            .split_whitespace()
+            .find(|word| word.starts_with("verify-"));
+        let output = user.run(&["status", "--name", temporary.unwrap_or("stays"), "--json"]);
         let status: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
         status["nodes"]["a"]["traffic"]["packets"]
             .as_u64()
@@ -297,12 +302,11 @@ fn interrupted_measurement_keeps_partial_results() {
     skip_without_namespaces!();
     for user in User::all() {
         user.write("net.csv", MATRIX);
-        user.succeed(&["lab", "up", "net.csv", "--name", "stays", "--detach"]);
-        let verify = ["verify", "net.csv", "--name", "goes", "--output", "out"];
-        for (lab, command) in [
-            ("goes", verify.as_slice()),
-            ("stays", &["measure", "--name", "stays"]),
-        ] {
+        for command in [&["verify", "net.csv", "--output", "out"][..], &["measure"]] {
+            let has_own_lab = command[0] == "verify";
+            if !has_own_lab {
+                user.succeed(&["lab", "up", "net.csv", "--name", "stays", "--detach"]);
+            }
             let arguments = [command, &["--probes", "20000", "--json", "result.json"]].concat();
             let measuring = user
                 .command(&arguments)
@@ -310,7 +314,7 @@ fn interrupted_measurement_keeps_partial_results() {
                 .stderr(Stdio::piped())
                 .spawn()
                 .unwrap();
-            until_packets(&user, lab, 100);
+            until_packets(&user, 100);
             // Send two signals, as `timeout` does: it signals the program and then its process
             // group.
             for signal in [Signal::SIGINT, Signal::SIGTERM] {
@@ -332,7 +336,7 @@ fn interrupted_measurement_keeps_partial_results() {
                 "{summary}"
             );
             assert!(summary["sent"].as_u64().unwrap() > 0, "{summary}");
-            if lab == "goes" {
+            if has_own_lab {
                 assert_eq!(read_json(&user, "out/run.json")["incomplete"], true);
             }
         }

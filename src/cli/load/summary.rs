@@ -33,6 +33,7 @@ pub(super) fn print(
 
     let label = match args.at_least {
         _ if !has_kept_schedule(summary, args) => "FAIL: requests were not sent on time; ",
+        _ if !has_success(summary) => "FAIL: no request succeeded; ",
         _ if !has_passed => "FAIL: not all clients reached --at-least; ",
         Some(_) if incomplete.is_none() && !summary.clients.is_empty() => "PASS: ",
         _ => "",
@@ -137,6 +138,10 @@ fn has_kept_schedule(summary: &LoadSummary, args: &LoadArgs) -> bool {
     late <= args.lateness.as_millis_f64() && unsent == 0
 }
 
+fn has_success(summary: &LoadSummary) -> bool {
+    summary.statuses.range(200..300).next().is_some()
+}
+
 /// Adds a message for each requirement. Returns `true` if all are met.
 fn judge(summary: &LoadSummary, args: &LoadArgs, messages: &mut Vec<Message>) -> bool {
     let mut passed = has_kept_schedule(summary, args);
@@ -172,5 +177,5 @@ fn judge(summary: &LoadSummary, args: &LoadArgs, messages: &mut Vec<Message>) ->
         )));
         passed &= good == all;
     }
-    passed
+    passed && has_success(summary)
 }

@@ -24,7 +24,7 @@ pub(super) fn report_first_changes(
     if !rules.is_empty() {
         let note = "partitions and manual overrides from `set` still apply on top of the \
                     timeline; `longhaul status` lists them";
-        output::eprint([Message::note(note)]);
+        output::eprint([Message::warning(note)]);
     }
     Ok(changes)
 }

@@ -5,6 +5,7 @@ mod change_report;
 mod console;
 mod detached;
 mod dry_run_preview;
+mod ending;
 mod measure_args;
 pub(super) mod timeline_args;
 
@@ -17,10 +18,10 @@ use clap::Args;
 
 use self::change_report::{print_link_notes, report_first_changes, with_changes};
 use self::console::{ReplayConsole, summarize};
+use self::ending::stopped_externally;
 use self::measure_args::MeasureArgs;
 use self::timeline_args::TimelineArgs;
 use super::apply_and_clear::{claim, leave_out_new_nodes};
-use super::exit_codes::exit_code;
 use super::hold;
 use super::json_option::JsonReportArgs;
 use super::kube::KubeMatrixArgs;
@@ -70,7 +71,8 @@ Every node validates the whole timeline first, and then switches from step to st
 Each switch is printed once all nodes have made it. Ctrl-C stops the replay: a lab keeps the current
 delays until `longhaul apply` or `longhaul clear`, a temporary lab (--lab) is removed, and hosts are
 cleared. With --measure, Ctrl-C clears every node and writes the partial results. When the timeline
-ends, hosts keep the last delays until Ctrl-C; with --measure, they are cleared.
+ends, hosts keep the last delays until Ctrl-C; with --measure, they are cleared. If measuring
+fails, the replay ends at once.
 
 Exit code: 0 all switches succeeded (with --measure, within tolerance); 1 some did not, a host was
 lost, or a node had no delays while its agent was replaced; 2 input or system error; 130 Ctrl-C
@@ -329,7 +331,6 @@ impl ReplaySession<'_> {
             Message::detail(format!("backend {backends}")),
         ];
         opening.extend(tcp.iter().map(|tcp| Message::detail(format!("TCP: {tcp}"))));
-        opening.extend(self.settings.tcp_note(tcp.as_ref()));
         output::print(out, opening)?;
         if args.detach || args.stay.is_some() {
             return self.detach(testbed, &begun, &rules, out);
@@ -341,7 +342,7 @@ impl ReplaySession<'_> {
             signals: &signals,
             out,
         };
-        let ending = tracker.run(testbed, &mut console, to_the_end)?;
+        let ending = tracker.run(testbed, &mut console, to_the_end, measurement.as_ref())?;
         hold::print_events(testbed.find_newcomers(true)?);
 
         let gaps = hold::gap_messages(testbed);
@@ -353,6 +354,13 @@ impl ReplaySession<'_> {
                 ReplayEndReason::Over => measurement.finish()?,
                 ReplayEndReason::Signal(_) => {
                     measurement.cut_short(testbed.testbed(), tracker.cut_short_ns())?
+                }
+                ReplayEndReason::Unmeasurable => {
+                    let partial = measurement.cut_short(testbed.testbed(), tracker.cut_short_ns());
+                    if partial.is_err() && !args.lab {
+                        hold::clear(testbed, out)?;
+                    }
+                    partial?
                 }
                 ReplayEndReason::Stopped => return stopped_externally(),
             };
@@ -428,61 +436,4 @@ impl ReplaySession<'_> {
             .begin_replay_at(&clocks, measurement.replay_start_ns)?;
         Ok((backends, Some(measurement), start))
     }
-
-    /// Clears or keeps the delays after the replay, and returns the exit code. On remote hosts, the
-    /// delays last only while this process runs, and they are cleared if the replay was measured.
-    fn end(
-        &self,
-        testbed: &mut ConnectedTestbed,
-        end_reason: &ReplayEndReason,
-        verdict: Verdict,
-        signals: &SignalQueue,
-        out: &mut dyn Write,
-    ) -> anyhow::Result<ExitCode> {
-        let measured = self.args.measure.measure;
-        let keeps_delays = testbed.testbed().keeps_delays();
-        let mut succeeded = true;
-        match end_reason {
-            ReplayEndReason::Stopped => return stopped_externally(),
-            ReplayEndReason::Signal(_) if self.args.lab => {
-                output::print(out, [Message::result("stopped; removing the lab")])?;
-            }
-            ReplayEndReason::Signal(_) if keeps_delays && !measured => {
-                output::print(
-                    out,
-                    [Message::result(
-                        "stopped; the current delays remain until `longhaul apply` or `clear`",
-                    )],
-                )?;
-            }
-            ReplayEndReason::Signal(_) => {
-                let which = if hold::clear(testbed, out)? {
-                    ""
-                } else {
-                    " that could be reached"
-                };
-                output::print(
-                    out,
-                    [Message::result(format!(
-                        "stopped; removed the delays from every node{which}"
-                    ))],
-                )?;
-            }
-            ReplayEndReason::Over if keeps_delays => {}
-            ReplayEndReason::Over if measured => succeeded &= hold::clear(testbed, out)?,
-            ReplayEndReason::Over => {
-                let held = hold::hold(testbed, signals, out)?;
-                succeeded &= held.is_uninterrupted && held.is_cleared;
-            }
-        }
-        Ok(match end_reason {
-            ReplayEndReason::Signal(number) => ExitCode::from(128u8.wrapping_add(*number)),
-            _ if succeeded => exit_code(verdict),
-            _ => ExitCode::from(1),
-        })
-    }
-}
-
-fn stopped_externally() -> anyhow::Result<ExitCode> {
-    anyhow::bail!("the replay was stopped by another command, such as `longhaul clear`")
 }

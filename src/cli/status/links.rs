@@ -61,13 +61,13 @@ impl LinkStatus {
             .collect();
         pending.dedup();
         lines.extend(pending.into_iter().map(|link| {
-            Message::note(format!(
+            Message::warning(format!(
                 "routes have not converged since link {link} changed; if `longhaul set` was \
              interrupted, run it again"
             ))
         }));
         if topology.has_rates() && !topology.is_shared() {
-            lines.push(Message::note(
+            lines.push(Message::warning(
                 "the bandwidth of these links is not shared; each path gets the full rate",
             ));
         }

@@ -51,7 +51,7 @@ impl MemberNotes {
         ends.chain(
             self.unnamed
                 .iter()
-                .map(|names| Message::note(format!("further members are not shown: {names}"))),
+                .map(|names| Message::warning(format!("further members are not shown: {names}"))),
         )
     }
 }

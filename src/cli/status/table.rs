@@ -25,6 +25,7 @@ pub(super) fn differs(status: &Result<NodeStatus, String>) -> bool {
 pub(super) fn closing(
     testbed: &TestbedIdentity,
     statuses: &[Result<NodeStatus, String>],
+    has_delays: bool,
     problem: Option<&str>,
 ) -> Vec<Message> {
     let mut messages = Vec::new();
@@ -50,7 +51,7 @@ pub(super) fn closing(
     messages.push(Message::verdict(match problem {
         Some(problem) => format!("FAIL: {problem}; {drift}"),
         None if wrong > 0 => format!("FAIL: {drift}"),
-        None if is_clear => format!("no delays are applied; {drift}"),
+        None if is_clear || !has_delays => format!("no delays are applied; {drift}"),
         None if statuses.len() == 1 => format!("PASS: the node of {testbed} has its delays"),
         None => format!("PASS: all {nodes} of {testbed} have their delays"),
     }));

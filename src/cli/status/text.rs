@@ -10,6 +10,7 @@ use longhaul_core::sanitize::OneLine;
 use longhaul_core::topology::Node;
 use longhaul_report::replay::{gap_text, rfc3339};
 use longhaul_verify::judgement::{drops_note, link_lines};
+use longhaul_verify::lacks_delays;
 
 /// Maximum number of `set` rules in the text. The output of `--json` lists all of them.
 const SHOWN_RULES: usize = 12;
@@ -26,7 +27,7 @@ impl StatusReport {
             ..
         } = self;
         let mut messages = vec![Message::result(table(nodes, statuses))];
-        messages.extend(self.lateness.note());
+        messages.extend(self.lateness.warning());
         messages.extend(drops_note(&self.reachable));
 
         let known = nodes
@@ -45,7 +46,7 @@ impl StatusReport {
             rules
                 .confinement_notes(&self.scope)
                 .into_iter()
-                .map(Message::note),
+                .map(Message::warning),
         );
         messages.extend(self.members.lines(nodes.len()));
         messages.extend(self.overdue.clone());
@@ -58,7 +59,12 @@ impl StatusReport {
         messages.extend_from_slice(&self.traffic_notes);
         messages.extend_from_slice(&self.survey.notes);
 
-        messages.extend(closing(&self.identity, statuses, self.other_problem()));
+        messages.extend(closing(
+            &self.identity,
+            statuses,
+            !lacks_delays(&self.reachable),
+            self.other_problem(),
+        ));
         messages
     }
 
@@ -129,7 +135,7 @@ fn replay_lines(nodes: &[Node], statuses: &[Result<NodeStatus, String>]) -> Vec<
             None => groups.push((replay, vec![node.name.as_str()])),
         }
         if let Some(gap) = replay.gaps.last() {
-            gaps.push(Message::note(format!(
+            gaps.push(Message::warning(format!(
                 "node `{}`: {}",
                 node.name,
                 gap_text(gap)

@@ -1,4 +1,4 @@
-//! `longhaul verify`: applies a matrix to a testbed, measures every path, and records the results.
+//! `longhaul verify`: measures every path against a file, and records the results.
 
 mod output_files;
 mod run_verification;
@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::SystemTime;
 
-use anyhow::ensure;
 use clap::Args;
 
 use super::exit_codes::exit_code;
@@ -50,15 +49,15 @@ Examples:
   longhaul verify --hosts edge.yaml net.csv
   longhaul verify --kube net.csv --map sorted
 
-Exit code: 0 every path is within tolerance, 1 some are not, or a host is missing; 2 some could not
-be judged (busy machine, too few probes), or an input
-or system error; 130 Ctrl-C, after printing and writing
-the partial results. A second Ctrl-C exits at once.
+Exit code: 0 every path is within tolerance; 1 some are not, a host is missing, or
+the testbed has no delays; 2 some could not be judged (busy machine, too few
+probes), or an input or system error; 130 Ctrl-C, after printing and writing the
+partial results. A second Ctrl-C exits at once.
 
-Nodes are network namespaces on this machine, or hosts reached by ssh. The
-namespaces and delays are removed afterwards, even if the command is killed.
-Nodes that already have delays are measured against the file, and not changed;
-`longhaul lab verify` does that on the running lab.
+With only a file, this starts a temporary lab, which is removed afterwards, even
+if the command is killed. A testbed that you name is measured against the file,
+and never changed, so run `longhaul apply` first. `longhaul lab verify` measures
+the running lab.
 Without --interval, probes are sent more slowly if the machine cannot keep up.")]
 #[allow(clippy::struct_excessive_bools)] // Each is an option.
 pub(super) struct VerifyArgs {
@@ -74,13 +73,13 @@ pub(super) struct VerifyArgs {
     /// applies
     #[arg(long, value_name = "TOLERANCE", default_value = "5%,1ms")]
     pub(super) tolerance: ToleranceArg,
-    /// Measure each path without delays first, and subtract that baseline from every sample
+    /// Measure each path of the temporary lab without delays first, and subtract that baseline
     #[arg(long)]
     pub(super) subtract_base: bool,
-    /// Never apply the file: fail unless the testbed or the running lab has its delays
+    /// Start no lab, but measure the running one. A testbed without delays always fails
     #[arg(long, conflicts_with = "is_virtual")]
     require_delays: bool,
-    /// Use the running lab if there is one, as `longhaul lab verify` does
+    /// Measure the running lab, as `longhaul lab verify` does
     #[arg(long, hide = true)]
     running_lab: bool,
     /// Output directory for the matrices, samples, plots and run.json [default: runs/NAME-TIME]
@@ -92,7 +91,7 @@ pub(super) struct VerifyArgs {
     pub(super) hosts: RemoteTestbedArgs,
     #[command(flatten)]
     pub(super) kube: KubeMatrixArgs,
-    /// Name of the temporary lab, or of the running one for `lab verify` [default: a unique name]
+    /// Measure this running lab instead of a temporary one
     #[arg(long, value_name = "NAME", conflicts_with = "remote")]
     pub(super) name: Option<String>,
     /// Run the lab on a simulated clock (virtual time), so that CPU load cannot affect the results
@@ -145,11 +144,9 @@ fn run_virtual(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
 pub(super) fn run(args: &VerifyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     args.kernel.require(args.is_virtual, "add --virtual")?;
     let selection = args.hosts.select(&args.kube)?;
-    ensure!(
-        selection.is_none() || !args.is_virtual,
-        "--virtual only applies to labs; remove the option"
-    );
-    args.line.check(selection.is_none())?;
+    if selection.is_some() || args.names_running_lab() {
+        args.refuse_lab_options()?;
+    }
     if args.is_virtual && !is_inside() {
         return run_virtual(args, out);
     }

@@ -1,5 +1,5 @@
-//! One verification: starts a lab, measures the baseline, applies the matrix and measures again. On
-//! nodes that have delays, it only measures.
+//! One verification: starts a lab, measures the baseline, applies the matrix and measures again. On a
+//! running testbed, it only measures.
 
 use std::num::NonZero;
 use std::time::{Duration, SystemTime};
@@ -15,7 +15,7 @@ use longhaul_core::host_info::NoiseMeter;
 use longhaul_core::message::Message;
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
-use longhaul_experiment_kinds::programs::lab_supervisor::{ProgramFileLifetime, ProgramsSection};
+use longhaul_experiment_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_matrix::DelayMatrix;
 use longhaul_measure::{DelayComparison, ImpairmentCheck, LinkVerdict, ProbeSample};
 use longhaul_netns::{Lab, LabOptions};
@@ -23,8 +23,8 @@ use longhaul_network::intended::IntendedNetwork;
 use longhaul_report::{HostNoise, ProbeQuality};
 use longhaul_shaping::KernelCapabilities;
 use longhaul_testbed::MeasurementData;
-use longhaul_testbed::effective_tcp::{EffectiveTcpSettings, unapplied_tcp_note};
-use longhaul_testbed::port::{ConnectedTestbed, this_command};
+use longhaul_testbed::effective_tcp::EffectiveTcpSettings;
+use longhaul_testbed::port::ConnectedTestbed;
 use longhaul_verify::judgement::{
     EmulationFaults, UnverifiedProperty, caveat_messages, drops_note,
 };
@@ -58,7 +58,7 @@ pub(super) struct VerifyResult {
     pub(super) is_complete: bool,
     /// Configured properties that the measurement could not verify.
     pub(super) unverified: Vec<UnverifiedProperty>,
-    /// Baseline delays, measured without impairments; `None` if the nodes had delays already.
+    /// Baseline delays, measured without impairments; `None` on a running testbed.
     pub(super) base: Option<DelayComparison>,
     /// True if the nodes had other settings than the file.
     pub(super) has_other_settings: bool,
@@ -86,7 +86,6 @@ impl VerifyResult {
             tcp.as_ref()
                 .map(|tcp| Message::detail(format!("TCP: {tcp}"))),
         );
-        expectation.extend(unapplied_tcp_note(intended.tcp(), tcp.as_ref()));
         expectation.extend(verified.notes);
 
         let planned_interval = args.probes.options(intended.matrix()).interval;
@@ -146,33 +145,12 @@ impl VerifyResult {
                  machine and the rate limits allow; measuring took {took} s"
             ))
         });
-        let tolerance = self.comparison.tolerance.absolute;
-        let count = self
-            .comparison
-            .paths
-            .iter()
-            .filter(|path| {
-                path.intended.as_nanos() > 0 && path.intended.as_nanos() < tolerance.as_nanos()
-            })
-            .count();
-        let paths = match count {
-            0 => None,
-            1 => Some("1 path is".to_owned()),
-            count => Some(format!("{count} paths are")),
-        };
-        let short = paths.map(|paths| {
-            Message::note(format!(
-                "{paths} shorter than the tolerance of {tolerance} and would pass even \
-                 without a delay; lower --tolerance to judge such paths"
-            ))
-        });
         let base = self.subtracted.then(|| {
             Message::note("each path's baseline (its median without delays) was subtracted")
         });
         caveat_messages(&self.measurement, self.faults)
             .into_iter()
             .chain(slowed.map(Message::into_context))
-            .chain(short)
             .chain(base.map(Message::into_context))
             .chain(self.expectation.iter().cloned())
             .collect()
@@ -210,19 +188,12 @@ pub(super) fn run(
     let progress = Progress::new();
     announce_duration(args, matrix);
     let is_own_lab = matches!(subject, Subject::TemporaryLab);
-    let is_in_force = matches!(subject, Subject::InForce(_));
-    let programs = if is_in_force {
-        None
-    } else {
-        programs(args, matrix, !is_own_lab)?
-    };
-    let mut testbed = match subject {
-        Subject::TemporaryLab => bring_up(args, intended, &progress)?,
-        Subject::Untouched(mut hosts) => {
-            hosts.claim(&this_command("verify"))?;
-            hosts
+    let (mut testbed, programs) = match subject {
+        Subject::TemporaryLab => {
+            let programs = lab_programs::from_input(&args.matrix, matrix.names())?;
+            (bring_up(args, intended, &progress)?, programs)
         }
-        Subject::InForce(testbed) => testbed,
+        Subject::InForce(testbed) => (*testbed, None),
     };
 
     let awake = testbed.keep_awake()?;
@@ -248,20 +219,21 @@ pub(super) fn run(
     let name = testbed.identity.name.clone();
     let mut logs = None;
     let tcp = testbed.tcp();
-    let verified = if is_in_force {
-        let source = args.matrix.source_name();
-        Some(verify_in_force(&mut testbed, intended, &source, &settings)?)
-    } else {
+    let verified = if is_own_lab {
         verify(&mut testbed, intended, &settings, || {
             logs = programs
                 .map(|programs| programs.start(&name, ProgramFileLifetime::Kept))
                 .transpose()?;
             anyhow::Ok(())
         })?
+    } else {
+        let source = args.matrix.source_name();
+        Some(verify_in_force(&mut testbed, intended, &source, &settings)?)
     };
+    let has_real_network = testbed.has_real_network();
     let noise = noise.stop();
     drop(awake);
-    if !is_in_force {
+    if is_own_lab {
         progress.set_step("removing the delays");
         testbed.end()?;
     }
@@ -272,6 +244,10 @@ pub(super) fn run(
             let outcome = &mut verified.outcome;
             outcome.expected.confirm_lab(intended, &outcome.check);
         }
+        if has_real_network || args.subtract_base {
+            let comparison = &verified.outcome.comparison;
+            verified.notes.extend(short_paths_warning(comparison));
+        }
         let logs = logs.map(|logs| Message::pointer(format!("program logs: {}", logs.display())));
         verified.notes.extend(logs);
         VerifyResult::new(args, intended, verified, noise, tcp)
@@ -279,20 +255,23 @@ pub(super) fn run(
     Ok((result, interrupt))
 }
 
-/// Reads the `programs:` section of the input file. Fails if programs are to run on remote hosts,
-/// since only labs can start them.
-fn programs(
-    args: &VerifyArgs,
-    matrix: &DelayMatrix,
-    on_hosts: bool,
-) -> anyhow::Result<Option<ProgramsSection>> {
-    let programs = lab_programs::from_input(&args.matrix, matrix.names())?;
-    anyhow::ensure!(
-        programs.is_none() || !on_hosts,
-        "`programs:` only works in labs; to run programs on hosts, use a plan \
-         (docs/experiments/programs.md)"
-    );
-    Ok(programs)
+/// Warns of paths that may pass without their delay, as other latency can take its place.
+fn short_paths_warning(comparison: &DelayComparison) -> Option<Message> {
+    let tolerance = comparison.tolerance.absolute;
+    let count = comparison
+        .paths
+        .iter()
+        .filter(|path| (1..tolerance.as_nanos()).contains(&path.intended.as_nanos()))
+        .count();
+    let paths = match count {
+        0 => return None,
+        1 => "1 path is".to_owned(),
+        count => format!("{count} paths are"),
+    };
+    Some(Message::warning(format!(
+        "{paths} shorter than the tolerance of {tolerance} and may pass even without a delay; \
+         lower --tolerance to judge such paths"
+    )))
 }
 
 /// Returns notes on dropped packets and on the expected values.
@@ -314,7 +293,7 @@ fn bring_up(
     progress: &Progress,
 ) -> anyhow::Result<ConnectedTestbed> {
     let matrix = intended.matrix();
-    let name = args.name.clone().unwrap_or_else(unique_name);
+    let name = unique_name();
     progress.set_step(&format!("starting {} nodes", matrix.len()));
     Ok(ConnectedTestbed::from(Lab::start_with_options(
         &name,

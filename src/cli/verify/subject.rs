@@ -1,21 +1,42 @@
-//! Chooses the nodes on which `verify` measures, and whether it gives them the delays first.
+//! Chooses the nodes on which `verify` measures.
+
+use anyhow::ensure;
 
 use super::VerifyArgs;
-use crate::cli::unused_inputs;
-use longhaul_console::output;
-use longhaul_core::message::Message;
 use longhaul_netns::find_running;
 use longhaul_network::intended::IntendedNetwork;
-use longhaul_testbed::ErrorKind;
 use longhaul_testbed::port::{BackendChoices, ConnectPurpose, ConnectedTestbed, TestbedSelection};
-use longhaul_verify::lock_if_untouched;
 
 pub(super) enum Subject {
     TemporaryLab,
-    /// Nodes without delays, which get those of the file for the measurement. They are locked.
-    Untouched(ConnectedTestbed),
     /// Nodes that are measured as they are.
-    InForce(ConnectedTestbed),
+    InForce(Box<ConnectedTestbed>),
+}
+
+impl VerifyArgs {
+    pub(super) const fn names_running_lab(&self) -> bool {
+        self.running_lab || self.require_delays || self.name.is_some()
+    }
+
+    /// Refuses the options that only a temporary lab can follow.
+    pub(super) fn refuse_lab_options(&self) -> anyhow::Result<()> {
+        self.line.check(false)?;
+        ensure!(
+            !self.is_virtual,
+            "--virtual only applies to labs that `verify` starts; remove the option"
+        );
+        ensure!(
+            self.backend.backends() == BackendChoices::default(),
+            "`verify` does not change a running testbed, so it cannot choose its backend; give \
+             the option to `longhaul apply`"
+        );
+        ensure!(
+            !self.subtract_base,
+            "--subtract-base needs a temporary lab, and the own latency of hosts is always \
+             subtracted; remove the option"
+        );
+        Ok(())
+    }
 }
 
 impl Subject {
@@ -24,58 +45,15 @@ impl Subject {
         args: &VerifyArgs,
         selection: Option<&dyn TestbedSelection>,
     ) -> anyhow::Result<Self> {
-        let Some(selection) = selection else {
-            return Self::local(args);
+        let testbed = match selection {
+            Some(selection) => {
+                args.hosts.require_paths()?;
+                args.hosts.connect_for(selection, ConnectPurpose::Inspect)?
+            }
+            None if args.names_running_lab() => find_running(args.name.as_deref())?.into(),
+            None => return Ok(Self::TemporaryLab),
         };
-        if args.require_delays {
-            let testbed = args.hosts.connect_for(selection, ConnectPurpose::Inspect)?;
-            return Ok(Self::in_force(args, testbed));
-        }
-
-        // This precedes the claim, which stops the process that maintains detached delays.
-        let mut testbed = args.hosts.connect_for(selection, ConnectPurpose::Apply)?;
-        if lock_if_untouched(&mut testbed)? {
-            return Ok(Self::Untouched(testbed));
-        }
-
-        // An observer takes the addresses and interfaces from the delays that are in force.
-        drop(testbed);
-        let testbed = selection.connect(ConnectPurpose::Inspect)?;
-        Ok(Self::in_force(args, testbed))
-    }
-
-    fn local(args: &VerifyArgs) -> anyhow::Result<Self> {
-        if args.is_virtual || !(args.running_lab || args.require_delays) {
-            return Ok(Self::TemporaryLab);
-        }
-        let needs_lab = args.require_delays || args.name.is_some();
-        match find_running(args.name.as_deref()) {
-            Ok(lab) => Ok(Self::in_force(args, lab.into())),
-            Err(error) if error.kind() == ErrorKind::NoSuchLab && !needs_lab => {
-                output::eprint([Message::warning(
-                    "no lab is running, so this verifies the file in a temporary one",
-                )]);
-                Ok(Self::TemporaryLab)
-            }
-            Err(error) => Err(error.into()),
-        }
-    }
-
-    /// Warns of the options that matter only if the delays are applied.
-    fn in_force(args: &VerifyArgs, testbed: ConnectedTestbed) -> Self {
-        let has_backend = args.backend.backends() != BackendChoices::default();
-        for (option, is_given) in [
-            ("--backend", has_backend),
-            ("--line", args.line.check(false).is_err()),
-            ("--subtract-base", args.subtract_base),
-        ] {
-            if is_given {
-                unused_inputs::warn(&format!(
-                    "{option} has no effect, as {testbed} is measured as it is"
-                ));
-            }
-        }
-        Self::InForce(testbed)
+        Ok(Self::InForce(Box::new(testbed)))
     }
 
     /// Matches the file `source` to the nodes.
@@ -86,7 +64,6 @@ impl Subject {
     ) -> anyhow::Result<IntendedNetwork> {
         Ok(match self {
             Self::TemporaryLab => table.for_lab(),
-            Self::Untouched(testbed) => testbed.fit(table, source)?,
             Self::InForce(testbed) => testbed.fit_with_spares(table, source)?,
         })
     }
@@ -95,7 +72,6 @@ impl Subject {
     pub(super) fn place(&self) -> String {
         match self {
             Self::TemporaryLab => "in a temporary lab".to_owned(),
-            Self::Untouched(testbed) => format!("on {testbed}, delayed only for this test"),
             Self::InForce(testbed) => format!("on {testbed}"),
         }
     }

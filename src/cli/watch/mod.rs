@@ -17,7 +17,7 @@ use super::json_option::JsonOutputArgs;
 use super::observed_testbed::ObservedTestbedArgs;
 use super::shared_args::ToleranceArg;
 use longhaul_console::output;
-use longhaul_core::message::{Message, texts};
+use longhaul_core::message::{Message, Role, texts};
 use longhaul_core::program::time;
 use longhaul_core::units::Span;
 use longhaul_jobs::supervision::SignalQueue;
@@ -125,13 +125,19 @@ pub(super) fn run(args: &WatchArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
             Some(MeasurementEvent::Nodes(nodes)) => names = nodes,
             Some(MeasurementEvent::Round(round, traffic, notes)) => {
                 let shown = with_new_notes(&round, &notes, &earlier_notes);
+                let has_passed = round.comparison.verdict == Verdict::Pass;
+                if !args.json.is_wanted() && !output::shows(Role::Result, has_passed) {
+                    // `--quiet` hides the round, but not its warnings.
+                    let new = notes.iter().filter(|note| !earlier_notes.contains(note));
+                    output::eprint_events(new.cloned());
+                }
                 earlier_notes = notes;
                 let printed = print_round(
                     &args.json,
                     out,
                     || round_json((kind, &name), &names, &round, &traffic),
                     &round_lines(&names, &shown, &traffic),
-                    round.comparison.verdict == Verdict::Pass,
+                    has_passed,
                 );
                 match printed {
                     Err(error) if args.rounds.is_none() && is_disk_full(&error) => {

@@ -185,7 +185,8 @@ subjects:
     samples: ["MATRIX=a,b --delay=7ms", "MATRIX=a,b --rtt=7ms"]
     exempt:
       --virtual: needs a kernel for virtual time; see tests/lab
-      --line --name: change how the temporary lab is built, not what it does
+      --require-traffic --tolerance: judge the traffic of a test; see tests/lab/void_jobs.rs
+      --line: changes how the temporary lab is built, not what it does
       --backend --node-backend: depend on the kernel; see tests/lab
       --example --rate --unshared: take seconds; see tests/lab
       --ipv6: changes only the probes; see tests/lab/verify.rs
@@ -200,7 +201,8 @@ subjects:
         namespaces: true
         setup: *abc-lab
         settings: MATRIX=abc.csv --probes=2 --interval=50ms --tolerance=1s --output=out
-        only: --require-delays
+        only: --require-delays --name
+        samples: [--name=one]
         keep: '; (in a temporary|on) lab'
       hosts: {<<: *hosts, settings: MATRIX=abc.csv --hosts=hosts.yaml}
       containers: {<<: *containers, settings: "MATRIX=abc.csv --containers=web,db"}
@@ -228,7 +230,7 @@ subjects:
       plain:
         namespaces: true
         settings: >-
-          MATRIX=abc.csv --output=out -- COMMAND=sh -c
+          MATRIX=abc.csv --output=out --require-traffic=no -- COMMAND=sh -c
           SCRIPT='longhaul status --json | tee $LONGHAUL_RESULTS/status; longhaul lab exec n1 -- ip link'
         keep: '^file .*status|"(does|shared)": .*|mtu \d+'
         exempt: {--timeout: takes time; see tests/lab}
@@ -294,7 +296,7 @@ subjects:
       lab:
         namespaces: true
         setup: printf 'time,from,to,delay\n0,a,b,9\n0,b,a,9\n' > ab-trace.csv
-        settings: --lab=ab.csv --probes=2 --output=out -- COMMAND=sh -c SCRIPT='echo "on $(hostname)"; longhaul status --json'
+        settings: --lab=ab.csv --probes=2 --output=out --require-traffic=no -- COMMAND=sh -c SCRIPT='echo "on $(hostname)"; longhaul status --json'
         keep: '^file .*ci\.json|^on .*|"(does|shared|text|timeline)": .*|"sent": \d+'
 
   - name: apply
@@ -325,6 +327,7 @@ subjects:
       compose: {<<: *compose, settings: MATRIX=abc.csv --compose=compose.yaml}
       cluster: {<<: *cluster, settings: MATRIX=abc.csv --kube}
   - name: set
+    exempt: &idle-fault {--require-traffic: needs a job; see tests/lab/void_jobs.rs}
     elsewhere: *lab-name
     samples: &path-options
       - FROM=c
@@ -386,6 +389,7 @@ subjects:
     exempt:
       --only --except --publish: change only connections; see tests/lab
       --name --capture: leave the network as it is; see tests/lab/wrap.rs
+      --require-traffic --tolerance: judge the traffic of a test; see tests/lab/void_jobs.rs
       --force: protects the file of --capture, as that of `lab capture`
     samples: *path-options
     forms:
@@ -395,6 +399,7 @@ subjects:
         settings: --delay=5ms -- COMMAND=longhaul STATUS=status JSON=--json
         keep: '"(does|downlink)": .*|^    "(from|node|link|between) .*'
   - name: partition
+    exempt: *idle-fault
     samples: [--only=80, --except=80]
     elsewhere: *lab-name
     forms:

@@ -355,17 +355,6 @@ impl Suite<'_> {
     }
 
     fn cut_path_is_measured(&mut self) {
-        // `verify` starts a separate lab.
-        let options = if self.subject.is_lab() {
-            ""
-        } else {
-            self.subject.options()
-        };
-        self.run_with(
-            &format!("verify @cut.yaml {TOLERANCE} --output @verified"),
-            options,
-            0,
-        );
         self.run(
             &format!(
                 "replay --every 2s @far.csv @cut.yaml --measure {TOLERANCE} --output @replayed"
@@ -375,6 +364,7 @@ impl Suite<'_> {
         self.run("apply @cut.yaml --for 10m", 0);
         assert!(fastest_ms(&self.subject.ping(PING)).is_infinite());
         self.run(&format!("measure --probes 5 {TOLERANCE}"), 0);
+        self.run(&self.verify_command("cut.yaml"), 0);
         self.run("clear", 0);
     }
 

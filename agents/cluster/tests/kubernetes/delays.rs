@@ -30,11 +30,23 @@ fn applies_and_verifies_node_delays() {
     nothing_is_left(&cluster);
 }
 
-/// Runs `longhaul verify`, which must pass and leave no delays behind.
+/// Checks that `longhaul verify` passes only while the delays are applied.
 fn verify_passes(cluster: &Cluster) {
-    cluster
-        .verify("--map=sorted", file(MATRIX).path())
-        .succeeded();
+    let matrix = file(MATRIX);
+    let verify = || cluster.verify("--map=sorted", matrix.path());
+    let early = verify();
+    assert!(
+        early.code == Some(1) && early.stdout.contains("has no delays"),
+        "{early:?}"
+    );
+
+    let apply = format!(
+        "apply --kube {} --map=sorted --for=1h",
+        matrix.path().display()
+    );
+    cluster.longhaul(&apply).succeeded();
+    verify().succeeded();
+    cluster.longhaul("clear --kube").succeeded();
     assert!(cluster.ping("n1", "n2").unwrap() < 10.0, "nothing is left");
 }
 

@@ -30,19 +30,19 @@ fn delays_pass_verification_and_are_cleared_on_agent_exit() {
 
 fn all_paths_are_proved(cluster: &Cluster) {
     let matrix = root().join("matrices/trade.csv");
+    let file = matrix.display();
+    let apply = || {
+        let applied = cluster.longhaul(&format!("apply --kube {file} --map=sorted --for=1h"));
+        applied.printed("pings confirm them on 9 of 9 nodes");
+        applied.stderr + &applied.stdout
+    };
+    apply();
     let verified = cluster.verify("--map=sorted", &matrix);
     let verdict = format!("PASS: all {} paths are within", NODES * (NODES - 1));
     assert!(
         verified.is_success() && verified.stdout.contains(&verdict),
         "{verified:?}"
     );
-    let matrix = matrix.display();
-    let apply = || {
-        let applied = cluster.longhaul(&format!("apply --kube {matrix} --map=sorted --for=1h"));
-        applied.printed("pings confirm them on 9 of 9 nodes");
-        applied.stderr + &applied.stdout
-    };
-    apply();
     let again = apply();
     assert!(again.contains("nothing had to change"), "{again}");
     cluster.longhaul("clear --kube").succeeded();

@@ -93,12 +93,15 @@ fn pods_are_delayed_according_to_their_region() {
     };
     let regions = file(REGIONS);
     let regions = regions.path();
+    on_pods(&cluster, "apply --for 1h", regions).succeeded();
     let verified = cluster.verify("--split-rtt halves --pods app=geth", regions);
     let verdict = format!("PASS: all {} paths are within", PODS * (PODS - 1));
     assert!(
         verified.is_success() && verified.stdout.contains(&verdict),
         "{verified:?}"
     );
+    cluster.longhaul("clear --kube --pods app=geth").succeeded();
+    cluster.eventually("the delays end", || !is_delayed(&cluster));
 
     rejects_pods_that_cannot_be_delayed(&cluster, regions);
     held_delays_end_with_their_command(&cluster, regions);

@@ -1,5 +1,6 @@
 //! [`Difference`]: a way in which a node is not in its desired state.
 
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -16,6 +17,11 @@ pub enum Difference {
     OverdueRule,
     #[error("{0} is down; bring it up with: ip link set {0} up")]
     InterfaceDown(String),
+    #[error(
+        "{interface} has lost its address; restore it with: ip address add {address} dev \
+         {interface}"
+    )]
+    MissingAddress { interface: String, address: IpNet },
     #[error(
         "the MAC address of {interface} was changed, so it receives no multicast; restore it \
          with: ip link set {interface} address {original}"
@@ -47,6 +53,7 @@ impl Difference {
             Self::KernelObject(_) | Self::NotApplied(_) | Self::UnequalInterfaces => false,
             Self::OverdueRule
             | Self::InterfaceDown(_)
+            | Self::MissingAddress { .. }
             | Self::HardwareAddress { .. }
             | Self::Macvlan { .. }
             | Self::HiddenKeeper

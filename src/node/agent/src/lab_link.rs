@@ -14,6 +14,9 @@ use longhaul_tc::line::Neighbour;
 /// The IPv4 network of every lab.
 pub const IPV4_NETWORK: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(10, 77, 0, 0), 16);
 
+/// The length of the IPv6 network of every lab.
+pub const IPV6_PREFIX: u8 = 64;
+
 /// The destination addresses of IGMP and MLD reports. Like ARP, these reports are addressed to the
 /// link and not to a node.
 const REPORTS: [IpAddr; 2] = [
@@ -37,6 +40,8 @@ pub fn addresses(node: NodeIndex) -> Neighbour {
 pub(crate) struct LabLink {
     /// The address by which the other nodes know this one.
     pub(crate) hardware: [u8; 6],
+    /// The node's own addresses, with the lengths of their networks.
+    pub(crate) own_addresses: [IpNet; 2],
     pub(crate) neighbours: Vec<Neighbour>,
     /// True if IPv4 packets may come from outside the lab.
     has_gateway: bool,
@@ -51,8 +56,13 @@ impl LabLink {
             .filter(|other| *other != node)
             .map(addresses)
             .collect();
+        let own = addresses(node);
         Self {
-            hardware: addresses(node).hardware,
+            hardware: own.hardware,
+            own_addresses: [
+                Ipv4Net::new_assert(own.ipv4, IPV4_NETWORK.prefix_len()).into(),
+                Ipv6Net::new_assert(own.ipv6, IPV6_PREFIX).into(),
+            ],
             neighbours,
             has_gateway,
             central: None,

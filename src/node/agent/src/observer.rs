@@ -23,7 +23,7 @@ use crate::request_failure::RequestFailure;
 use crate::session::{MeasurementRunner, NodeControl, serve};
 use crate::{interface_lock, privilege};
 use longhaul_core::log::OrLog;
-use longhaul_measure::{IcmpProber, MAX_RUN, ProbeReport, ProbeRequest, Prober, StopSignal};
+use longhaul_measure::{IcmpProber, ProbeReport, ProbeRequest, Prober, StopSignal};
 use longhaul_shaping::{BackendChoice, KernelCapabilities, Row};
 use longhaul_tc::netlink::{Connection, link};
 
@@ -124,13 +124,16 @@ impl NodeControl for Observer {
 
 struct PingProber(StopSignal);
 
+/// Time after a measurement for which the kernel counts as answering: a day.
+const ANSWERING_NS: u64 = 24 * 3_600 * 1_000_000_000;
+
 impl MeasurementRunner for PingProber {
     fn probe(&mut self, request: &ProbeRequest) -> Result<ProbeReport, RequestFailure> {
         let mut report = IcmpProber::round_trips_only(self.0.clone())
             .run(request)
             .map_err(|error| RequestFailure::from(&error))?;
         // The kernel goes on answering, so a peer's later probe that got no reply is still lost.
-        report.heard_until_ns = Some(now_ns() + MAX_RUN.as_nanos());
+        report.heard_until_ns = Some(now_ns() + ANSWERING_NS);
         Ok(report)
     }
 

@@ -19,7 +19,7 @@ use longhaul_core::units::Span;
 
 use super::icmp_echo::{EchoKind, IpFamily, ProbeId, request};
 use super::icmp_socket::{IcmpSocket, SocketEvent, SocketKind, realtime_ns};
-use super::probe::{MAX_LATE, MAX_PROBES, MAX_RUN, ProbeError, ProbeReport, ProbeRequest, Prober};
+use super::probe::{MAX_LATE, MAX_PROBES, ProbeError, ProbeReport, ProbeRequest, Prober};
 use super::probe_burst::ProbeBurst;
 use super::probe_log::ProbeLog;
 use super::probe_schedule::{ProbePattern, ProbeSequenceNumber, ScheduledProbe};
@@ -159,9 +159,6 @@ fn checked_duration(order: &ProbeRequest) -> Result<Duration, ProbeError> {
     }
     let sending_ns = order.plan().duration().as_nanos();
     let duration = Span::from_nanos(sending_ns.saturating_add(order.grace.as_nanos()));
-    if duration > MAX_RUN {
-        return Err(ProbeError::TooLong { duration });
-    }
     Ok(duration.as_duration())
 }
 

@@ -69,8 +69,8 @@ pub use large::{LinkVerdict, QueueWait, RateTestError, rate_in_sum};
 pub use median_interval::{median_interval, percentile};
 pub use missing_nodes::{MissingNode, MissingNodes};
 pub use probe::{
-    MAX_PROBES, MAX_RUN, ProbeError, ProbeRefusal, ProbeReport, ProbeRequest, Prober,
-    ReceivedProbe, SendLateness, SentProbe, TimestampSource,
+    MAX_PROBES, ProbeError, ProbeRefusal, ProbeReport, ProbeRequest, Prober, ReceivedProbe,
+    SendLateness, SentProbe, TimestampSource,
 };
 pub use probe_schedule::{ProbePattern, ProbePlan, ProbeSequenceNumber, ScheduledProbe};
 pub use probed_path::{ProbedPath, paths_per_limiter};

@@ -9,8 +9,6 @@ use longhaul_core::units::{Delay, Span};
 
 use super::probe_schedule::{ProbePattern, ProbePlan};
 
-pub const MAX_RUN: Span = Span::from_millis(24 * 3_600_000);
-
 /// Maximum time by which a measurement is extended for a node that sends late. It is shorter than
 /// the clients' reply timeout.
 pub(super) const MAX_LATE: Span = Span::from_millis(30_000);
@@ -207,8 +205,6 @@ const fn is_zero(count: &u64) -> bool {
 pub enum ProbeError {
     #[error("the probe request is for node {me}, but there are only {nodes} nodes")]
     UnknownNode { me: NodeIndex, nodes: usize },
-    #[error("the measurement would take {duration}; at most {MAX_RUN} is allowed")]
-    TooLong { duration: Span },
     #[error(
         "the measurement would send {probes} probes from one node; at most {MAX_PROBES} are allowed"
     )]

@@ -57,7 +57,7 @@ pub(crate) fn large_messages(names: &[NodeName], large: &[LargePacketResult]) ->
         );
     }
     if !untried.is_empty() {
-        lines.push(Message::note(listed(
+        lines.push(Message::warning(listed(
             "large packets were not tested",
             &untried,
         )));
@@ -158,7 +158,7 @@ mod tests {
         assert!(lines[1].contains("ethtool -k"), "{lines:?}");
         assert_eq!(
             lines[2],
-            "note: large packets were not tested: n3 → n2: refused"
+            "warning: large packets were not tested: n3 → n2: refused"
         );
     }
 }

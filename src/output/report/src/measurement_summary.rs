@@ -45,7 +45,7 @@ pub struct MeasurementSummary<'a> {
     /// The check of the paths that are not cut.
     check: ImpairmentCheck,
     pub links: &'a [LinkVerdict],
-    /// False if no delays are applied to a real network, so that only reachability is judged.
+    /// False if no delays are applied, so that only reachability is judged.
     pub judges_delays: bool,
     /// True if the paths' own latency has been subtracted from the measured one.
     pub is_added_delay: bool,
@@ -201,7 +201,8 @@ impl<'a> MeasurementSummary<'a> {
         }
         if self.has_passed() && self.judges_delays {
             messages.extend(self.outlier_note());
-            messages.extend(undersampled_text(comparison, &check.not_judged()).map(Message::note));
+            messages
+                .extend(undersampled_text(comparison, &check.not_judged()).map(Message::warning));
         }
         messages
     }
@@ -245,7 +246,7 @@ impl<'a> MeasurementSummary<'a> {
         (!is_allowed).then_some(excess)
     }
 
-    /// Returns the line that starts with `PASS`, `FAIL` or the reason why there is no verdict.
+    /// Returns the line that starts with `PASS`, `FAIL` or the reason why no delay was judged.
     /// `is_complete` is false if the network has properties that no probe can judge.
     pub fn verdict(&self, is_complete: bool) -> String {
         let comparison = self.comparison;
@@ -276,8 +277,9 @@ impl<'a> MeasurementSummary<'a> {
                 )
             }
             _ if !self.judges_delays && open.iter().all(|path| path.from == open[0].from) => {
-                format!("PASS: {}", targets_answer(open.len()))
+                targets_answer(open.len())
             }
+            _ if !self.judges_delays => format!("no delays are applied; {paths} up"),
             _ => format!("PASS for reachability; no delay was judged; {paths} up"),
         }];
         if !cut.is_empty() {

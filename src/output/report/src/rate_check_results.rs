@@ -48,7 +48,7 @@ pub(crate) fn rate_messages(names: &[NodeName], rates: &[PathRateResult]) -> Vec
         )));
     }
     if !unknown.is_empty() {
-        lines.push(Message::note(format!(
+        lines.push(Message::warning(format!(
             "rates were not judged: {}",
             first_few(&unknown)
         )));
@@ -134,7 +134,7 @@ mod tests {
             [
                 "rates: 2 saturated paths reach their intended rate within 10 %",
                 "rates outside the tolerance: n1 → n2 carries 6.23mbit instead of 10mbit",
-                "note: rates were not judged: n1 → n2: no answer",
+                "warning: rates were not judged: n1 → n2: no answer",
             ]
         );
     }

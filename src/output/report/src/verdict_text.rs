@@ -57,7 +57,7 @@ pub fn summary_line(
 /// Summarizes a run that has measured latencies, but judged only whether probes arrive.
 pub fn reachability_line(comparison: &DelayComparison) -> String {
     let verdict = match comparison.verdict {
-        Verdict::Pass => "PASS for reachability; no delay was judged".to_owned(),
+        Verdict::Pass => "no delay was judged".to_owned(),
         _ => verdict_text(comparison, &ImpairmentCheck::default(), &[]),
     };
     format!(

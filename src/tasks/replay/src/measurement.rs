@@ -1,5 +1,7 @@
 //! Probes every path continuously while a replay runs.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::ReplayError;
@@ -16,6 +18,8 @@ const INTERVAL: Span = Span::from_millis(20);
 const PROBES_PER_STEP: u64 = 10;
 /// Maximum number of probes per node. Each node's report must fit in a single protocol message.
 pub(crate) const MAX_PROBES: u64 = 400_000;
+/// Longest interval with a round of warm-up probes, for which the replay has to wait.
+const MAX_WARM_UP: Span = Span::from_millis(1_000);
 /// Time between the first counted probe and the first step of the replay.
 const LEAD_IN: Span = Span::from_millis(200);
 /// Extra time, beyond the longest round trip, to wait for packets that a busy machine delivers
@@ -29,6 +33,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 pub struct BackgroundMeasurement {
     options: MeasureOptions,
     thread: std::thread::JoinHandle<Result<MeasurementData, OperationError>>,
+    has_succeeded: Arc<AtomicBool>,
     /// Start of the replay, in nanoseconds since the Unix epoch.
     pub replay_start_ns: u64,
 }
@@ -64,20 +69,24 @@ impl BackgroundMeasurement {
         let probes = duration.as_nanos().div_ceil(interval.as_nanos());
         let options = MeasureOptions {
             probes: u32::try_from(probes).unwrap_or(u32::MAX),
-            warm_up: 1,
+            warm_up: u32::from(interval <= MAX_WARM_UP),
             interval,
             grace: Span::from_nanos(2 * longest.as_nanos() + GRACE.as_nanos()),
             ipv6,
             run: longhaul_agent::replay::now_ns() | 2,
         };
         let start_ns = testbed.common_start()?;
+        let has_succeeded = Arc::new(AtomicBool::new(false));
+        let success = Arc::clone(&has_succeeded);
         let thread = std::thread::spawn(move || {
-            second.measure_from(options, ProbePattern::Steady, start_ns)
+            let measured = second.measure_from(options, ProbePattern::Steady, start_ns);
+            success.store(measured.is_ok(), Ordering::SeqCst);
+            measured
         });
         let warm_up = ProbePlan {
             nodes,
             probes: 0,
-            warm_up: 1,
+            warm_up: options.warm_up,
             interval,
             pattern: ProbePattern::Steady,
         }
@@ -85,8 +94,14 @@ impl BackgroundMeasurement {
         Ok(Self {
             options,
             thread,
+            has_succeeded,
             replay_start_ns: start_ns + warm_up.as_nanos() + LEAD_IN.as_nanos(),
         })
+    }
+
+    /// Returns `true` if the measurement has ended with an error.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.thread.is_finished() && !self.has_succeeded.load(Ordering::SeqCst)
     }
 
     /// Waits for the measurement to finish.

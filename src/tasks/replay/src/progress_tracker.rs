@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::ReplayError;
+use crate::{BackgroundMeasurement, ReplayError};
 use longhaul_agent::protocol::{ReplayPhase, ReplayState};
 use longhaul_core::message::{Message, Role};
 use longhaul_core::sanitize::OneLine;
@@ -52,6 +52,8 @@ pub enum ReplayEndReason {
     Signal(u8),
     /// Another command stopped the replay.
     Stopped,
+    /// The measurement has failed, or has no path left.
+    Unmeasurable,
 }
 
 /// The observed progress of a replay on all nodes.
@@ -127,18 +129,24 @@ impl<'a> ReplayTracker<'a> {
     }
 
     /// Prints each step change once all remaining nodes have made it. Returns after the last change
-    /// or, if `to_the_end` is set, after the last step has ended.
+    /// or, if `to_the_end` is set, after the last step has ended. Stops the replay once its
+    /// `measurement` is of no more use.
     pub fn run(
         &mut self,
         connected: &mut ConnectedTestbed,
         frontend: &mut dyn ReplayFrontend,
         to_the_end: bool,
+        measurement: Option<&BackgroundMeasurement>,
     ) -> Result<ReplayEndReason, ReplayError> {
         let mut switches = self.timeline.switches();
         let mut next = switches.next();
         loop {
             frontend.show(connected.find_newcomers(false)?);
             let testbed = connected.testbed();
+            if measurement.is_some_and(|probes| probes.has_failed() || self.probing_nodes() < 2) {
+                self.stop(testbed)?;
+                return Ok(ReplayEndReason::Unmeasurable);
+            }
             let until = match next {
                 Some(switch) => Some(switch.at),
                 None if to_the_end => self.timeline.end(),
@@ -161,6 +169,11 @@ impl<'a> ReplayTracker<'a> {
                 if left.is_zero() {
                     return Ok(ReplayEndReason::Over);
                 }
+                // Only a poll shows that a node is lost during the last step.
+                let is_due = measurement.is_some() && left > MAX_WAIT;
+                if is_due && !self.poll(testbed, u64::MAX, frontend)? {
+                    return Ok(ReplayEndReason::Stopped);
+                }
                 continue;
             };
             if !self.poll(testbed, switch.number, frontend)? {
@@ -179,6 +192,13 @@ impl<'a> ReplayTracker<'a> {
         (0..self.timeline.names().len())
             .filter(|node| !self.progress.lost.contains_key(node))
             .collect()
+    }
+
+    /// Counts the nodes that still have their probes, which end with an agent.
+    fn probing_nodes(&self) -> usize {
+        let live = self.live_nodes().into_iter();
+        live.filter(|node| self.progress.gaps[*node].is_empty())
+            .count()
     }
 
     /// Stops the replay, and records the progress of every node.

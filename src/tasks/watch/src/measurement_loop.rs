@@ -230,6 +230,7 @@ impl MeasurementLoop {
         began: Instant,
         result: LiveMeasurement,
     ) -> MeasurementEvent {
+        let no_delays = result.no_delays_warning();
         let (since, before) = self.counted.take().unwrap_or((began, result.statuses));
         let statuses = before.iter().zip(&result.later_statuses);
         let reports = self.testbed.nodes().iter().zip(statuses);
@@ -237,12 +238,12 @@ impl MeasurementLoop {
             .filter_map(|(node, (before, now))| node_traffic(node, [before, now], since.elapsed()))
             .collect();
         self.counted = Some((Instant::now(), result.later_statuses.clone()));
-        let mut notes = Vec::new();
+        let mut notes = Vec::from_iter(no_delays.filter(|_| self.recorder.is_none()));
         notes.extend(results(link_lines(
             self.testbed.nodes().iter().zip(&result.later_statuses),
         )));
         if result.has_changed {
-            notes.push(Message::note(
+            notes.push(Message::warning(
                 "the delays were changed during this measurement round",
             ));
         }

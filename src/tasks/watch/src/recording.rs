@@ -203,7 +203,7 @@ impl TraceRecorder {
             return Err(failed(error));
         }
         Ok(is_cut.then(|| {
-            Message::note(format!(
+            Message::warning(format!(
                 "the last line of {} was incomplete, and is removed",
                 self.0.display()
             ))

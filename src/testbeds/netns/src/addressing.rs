@@ -18,7 +18,7 @@ pub const LAB_NETWORK: [u8; 2] = {
 pub const IPV4_PREFIX: u8 = lab_link::IPV4_NETWORK.prefix_len();
 
 /// The prefix length of the lab's IPv6 network, `fd4c:48::/64` (unique local).
-pub const IPV6_PREFIX: u8 = 64;
+pub const IPV6_PREFIX: u8 = lab_link::IPV6_PREFIX;
 
 /// Returns the lab nodes with these names, in order.
 pub fn nodes(names: &[NodeName]) -> Vec<Node> {

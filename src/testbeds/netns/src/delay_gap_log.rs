@@ -59,10 +59,15 @@ fn lacks_delays(status: &Value) -> bool {
 }
 
 /// Returns a difference in `status` that may let packets pass undelayed. An interface that a test
-/// has taken down passes none.
+/// has taken down, or an address that it has removed, passes none.
 fn leak(status: &Value) -> Option<Difference> {
     longhaul_core::json::from_ref::<Vec<Difference>>(status.get("differences")?)
         .ok()?
         .into_iter()
-        .find(|difference| !matches!(difference, Difference::InterfaceDown(_)))
+        .find(|difference| {
+            !matches!(
+                difference,
+                Difference::InterfaceDown(_) | Difference::MissingAddress { .. }
+            )
+        })
 }

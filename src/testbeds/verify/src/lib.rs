@@ -28,7 +28,7 @@ pub use large_packets::check_large;
 pub use link_rates::{check_rates, rates_take};
 pub use links::check_links;
 pub use live_measurement::{
-    LiveMeasurement, LiveSettings, applied_matrix, expectation, measure_in_force,
+    LiveMeasurement, LiveSettings, applied_matrix, expectation, lacks_delays, measure_in_force,
 };
 pub use measurement_batches::{MeasurementListener, in_turns};
 pub use pacing::steady_interval;
@@ -36,8 +36,7 @@ pub use probe_interval::default_probes;
 pub use probe_interval::expected_duration;
 pub use verify_in_force::verify_in_force;
 pub use verify_steps::{
-    BASE_PROBES, VerifyOutcome, VerifySettings, apply_intended, lock_if_untouched, verify,
-    verify_applied,
+    BASE_PROBES, VerifyOutcome, VerifySettings, apply_intended, verify, verify_applied,
 };
 
 /// Above this number of nodes, measuring all paths is heavy work for one machine, whose speed then

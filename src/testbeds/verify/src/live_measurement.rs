@@ -10,7 +10,10 @@ use super::pacing::Pacing;
 use super::remeasurement::{ATTEMPTS, Remeasurement, repeats};
 use super::target_failures::{failure_lines, target_failures};
 use super::{Measurement, MeasurementListener};
-use crate::judgement::{ExpectedResults, TestbedStatus, caveat_messages, drops_note};
+use crate::judgement::{
+    ExpectedResults, NetworkProperty, TestbedStatus, UnverifiedProperty, caveat_messages,
+    drops_note,
+};
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::message::Message;
 use longhaul_core::outage_cause::OutageCause;
@@ -51,7 +54,7 @@ pub struct LiveMeasurement {
     pub raw: MeasurementData,
     /// The reason why probes failed, for each target that has one.
     pub target_failures: BTreeMap<NodeIndex, OutageCause>,
-    /// False if no delays are applied to a real network, so that only reachability is judged.
+    /// False if no delays are applied, so that only reachability is judged.
     pub judges_delays: bool,
     /// True if the applied delays changed during the measurement.
     pub has_changed: bool,
@@ -67,9 +70,27 @@ pub struct LiveMeasurement {
 }
 
 impl LiveMeasurement {
-    /// Returns `true` if neither a matrix nor `set` has given the testbed any delays.
-    pub fn lacks_delays(&self) -> bool {
-        lacks_delays(&self.statuses)
+    /// Returns a warning if no delays are applied. Targets that one machine pings never have any.
+    pub fn no_delays_warning(&self) -> Option<Message> {
+        let paths = &self.comparison.paths;
+        let has_several_senders = paths.iter().any(|path| path.from != paths[0].from);
+        (!self.judges_delays && has_several_senders)
+            .then(|| Message::warning("no delays are applied, so only reachability is judged"))
+    }
+
+    /// Returns the properties that were not judged.
+    pub fn unjudged(&self) -> Vec<UnverifiedProperty> {
+        let mut coverage = self.expected.coverage_after(&self.check);
+        if self.judges_delays {
+            coverage.ask_cut_delays(&self.comparison);
+        } else {
+            let paths = self.comparison.paths.iter();
+            coverage.ask_paths(
+                NetworkProperty::Delay,
+                paths.map(|path| (path.from, path.to)),
+            );
+        }
+        coverage.unverified()
     }
 
     /// Returns `true` if paths have lost too many probes, and the notes say why for each.
@@ -81,7 +102,8 @@ impl LiveMeasurement {
     }
 }
 
-fn lacks_delays(statuses: &[NodeStatus]) -> bool {
+/// Returns `true` if neither a matrix nor `set` has given the nodes any delays.
+pub fn lacks_delays(statuses: &[NodeStatus]) -> bool {
     statuses.iter().all(|status| {
         // `partition`, `heal` and `set` start a backend even if no matrix is applied.
         let row = &status.row;
@@ -172,8 +194,7 @@ pub fn measure_in_force(
         expected: &expected,
         real: &real,
         pacing: &pacing,
-        // The paths of a lab have no latency of their own.
-        judges_delays: has_delays || testbed.testbed().keeps_delays(),
+        judges_delays: has_delays,
     };
     let (measurement, comparison, check) =
         judge.measure(testbed.testbed(), options, &before, &settings.listener)?;
@@ -182,7 +203,7 @@ pub fn measure_in_force(
         comparison = comparison.cut_short();
     }
     let mut notes = caveat_messages(&measurement.measured, measurement.faults);
-    notes.extend(judge.notes(&comparison));
+    notes.extend(judge.queueing_note(&comparison));
     notes.extend(own_latency_notes(testbed, &real, &comparison));
     let target_failures = target_failures(testbed.testbed());
     notes.extend(failure_lines(
@@ -217,14 +238,10 @@ pub fn measure_in_force(
     let unknown_states = unknown_state_notes(testbed.nodes(), &before.statuses);
     details.extend(unknown_states);
     let stopped = status.stopped.iter();
-    details
-        .extend(stopped.map(|(node, why)| Message::note(format!("`{node}` is left out: {why}"))));
+    details.extend(
+        stopped.map(|(node, why)| Message::warning(format!("`{node}` is left out: {why}"))),
+    );
     details.extend(expected.messages(&comparison, &check));
-    if !has_delays && judge.judges_delays {
-        notes.push(Message::note(
-            "no delays are applied, so the paths are compared with 0 ms",
-        ));
-    }
     Ok(LiveMeasurement {
         testbed: testbed.identity.clone(),
         raw: with_exited_nodes(measurement.measured, testbed.testbed()),
@@ -291,7 +308,7 @@ fn unknown_state_notes(nodes: &[Node], statuses: &[NodeStatus]) -> Vec<Message> 
         .zip(statuses)
         .filter(|(_, status)| status.backend.is_none())
         .filter_map(|(node, status)| {
-            Some(Message::note(format!(
+            Some(Message::warning(format!(
                 "`{}`: {}",
                 node.name,
                 status.differences.first()?
@@ -395,27 +412,18 @@ impl LiveJudge<'_> {
             .collect()
     }
 
-    /// Returns notes on what was judged, and on likely causes of failures.
-    fn notes(&self, comparison: &DelayComparison) -> Vec<Message> {
-        let mut notes = Vec::new();
-        let paths = &comparison.paths;
-        if !self.judges_delays && paths.iter().any(|path| path.from != paths[0].from) {
-            notes.push(Message::note(
-                "no delays are applied, so only reachability is judged",
-            ));
-        }
+    /// Returns a note if queues may explain the failed paths.
+    fn queueing_note(&self, comparison: &DelayComparison) -> Option<Message> {
         let queued = self.behind_queues(comparison, |path| {
             is_too_slow(path) || path.cause == Some(VerdictReason::Lost)
         });
-        if let Some(wait) = queued.values().max() {
-            notes.push(Message::note(format!(
-                "on {} of the failed paths, other traffic can fill a queue and hold probes for \
-                 up to {}; measure while the paths are idle",
-                queued.len(),
-                Span::from_millis(wait.as_nanos() / 1_000_000)
-            )));
-        }
-        notes
+        let wait = queued.values().max()?;
+        Some(Message::note(format!(
+            "on {} of the failed paths, other traffic can fill a queue and hold probes for \
+             up to {}; measure while the paths are idle",
+            queued.len(),
+            Span::from_millis(wait.as_nanos() / 1_000_000)
+        )))
     }
 }
 

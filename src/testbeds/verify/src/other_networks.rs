@@ -140,8 +140,10 @@ fn findings(round_trips: [Vec<String>; 4]) -> impl Iterator<Item = Message> {
         Message::failure(
             "FAIL: a member that forwards these adds its own delays (leave it out of the list)",
         ),
-        Message::note("not proven, as pings get no reply"),
-        Message::note("round trips of twice their delays or more, with the network's own latency"),
+        Message::warning("not proven, as pings get no reply"),
+        Message::warning(
+            "round trips of twice their delays or more, with the network's own latency",
+        ),
     ];
 
     headings

@@ -1,6 +1,6 @@
 //! Verifies the delays that a testbed has against a file, and changes nothing.
 
-use super::live_measurement::real_grace;
+use super::live_measurement::{lacks_delays, real_grace};
 use super::own_latency::own_latency_notes;
 use super::verify_steps::{check_surroundings, fastest};
 use super::{VerificationInput, VerifyOutcome, VerifySettings, verify_applied};
@@ -16,6 +16,7 @@ use longhaul_testbed::{MeasureOptions, MeasurementData, TestbedError};
 
 /// Measures every path, and compares it with `intended`, which is the file `source` matched to the
 /// nodes. Any setting in which the nodes differ from the file fails too, as probes miss some.
+/// Nodes without delays fail whatever the file has.
 pub fn verify_in_force(
     testbed: &mut ConnectedTestbed,
     intended: &IntendedNetwork,
@@ -24,7 +25,13 @@ pub fn verify_in_force(
 ) -> Result<VerifyOutcome, TestbedError> {
     let status = TestbedStatus::query(testbed.testbed())?;
     let abilities = testbed.testbed().present()?.testbed().abilities()?;
-    let failures = differences(testbed, &status, intended, source)?;
+    let failures = if lacks_delays(&status.statuses) {
+        vec![format!(
+            "{testbed} has no delays; run `longhaul apply` with {source} first"
+        )]
+    } else {
+        differences(testbed, &status, intended, source)?
+    };
 
     let real = RealDelays::recorded(testbed, &status.statuses);
     let mut base = MeasurementData::empty();

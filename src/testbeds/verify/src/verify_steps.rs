@@ -6,7 +6,6 @@ use super::{
     MANY_NODES, MeasurementListener, MeasurementOutcome, VerificationInput, check_large,
     check_links, check_rates, in_turns, pace, rates_take,
 };
-use crate::judgement::TestbedStatus;
 use longhaul_agent::protocol::ApplyOutcome;
 use longhaul_core::message::Message;
 use longhaul_core::topology::NodeIndex;
@@ -52,17 +51,6 @@ pub struct VerifyOutcome {
     pub has_other_settings: bool,
     /// Remarks on the baseline, and on nodes that were not measured.
     pub notes: Vec<Message>,
-}
-
-/// Locks the nodes until the connection ends and returns `true`, unless one of them has delays.
-pub fn lock_if_untouched(testbed: &mut ConnectedTestbed) -> Result<bool, TestbedError> {
-    testbed.testbed().reserve()?;
-    let statuses = TestbedStatus::query(testbed.testbed())?.statuses;
-    let is_untouched = statuses.iter().all(|status| status.backend.is_none());
-    if !is_untouched {
-        testbed.testbed().release();
-    }
-    Ok(is_untouched)
 }
 
 /// Applies delays that were matched to the target with [`ConnectedTestbed::fit`], and measures

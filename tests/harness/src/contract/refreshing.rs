@@ -1,4 +1,4 @@
-//! The part of the contract for `apply --refresh`, and for `verify` on nodes that have delays.
+//! The part of the contract for `apply --refresh`, and for `verify`.
 
 use super::{PING, ROUND_TRIP_MS, Suite, TOLERANCE, fastest_ms, is_bare, is_delayed};
 
@@ -13,6 +13,8 @@ impl Suite<'_> {
         self.overlapping_refreshes_succeed();
 
         self.run("clear", 0);
+        let output = self.run(&self.verify_command("far.csv"), 1);
+        assert!(output.contains("has no delays"), "{output}");
         self.assert_ping(is_bare);
         self.refresh_yields_to_a_holder();
         self.run("clear", 0);
@@ -24,7 +26,7 @@ impl Suite<'_> {
         assert!(is_expected(&ping), "{ping}");
     }
 
-    fn verify_command(&self, file: &str) -> String {
+    pub(super) fn verify_command(&self, file: &str) -> String {
         let prefix = if self.subject.is_lab() { "lab " } else { "" };
         format!(
             "{prefix}verify @{file} --probes 5 {TOLERANCE} --output @in-force-{}",

@@ -87,6 +87,21 @@ pub(crate) fn find_place(interface: String) -> Result<InterfaceInfo, NodeError> 
     })
 }
 
+/// Returns the addresses of a lab's node that a program has removed from `interface`.
+fn missing_addresses(interface: &str, link: &LabLink) -> Result<Vec<Difference>, NodeError> {
+    let present = find_place(interface.to_owned())?.addresses;
+    let missing = link
+        .own_addresses
+        .into_iter()
+        .filter(|own| !present.contains(&own.addr()));
+    Ok(missing
+        .map(|address| Difference::MissingAddress {
+            interface: interface.to_owned(),
+            address,
+        })
+        .collect())
+}
+
 impl KernelNode {
     /// Creates the node for this interface. If `abilities` is `None`, the kernel is probed on first
     /// use.
@@ -301,6 +316,10 @@ impl NodeControl for KernelNode {
             status
                 .differences
                 .push(Difference::InterfaceDown(interface.clone()));
+        } else if let Some(link) = kernel.link() {
+            status
+                .differences
+                .extend(missing_addresses(interface, link)?);
         }
         Ok(status)
     }

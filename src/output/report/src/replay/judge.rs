@@ -483,7 +483,7 @@ mod tests {
                 "NOT MEASURED: 2 of 2 judged switches within tolerance; 200 probes sent",
                 "not judged: 1 path had only probes that overlapped a step change; use longer steps or a shorter --interval",
                 "note: 2 probes were overtaken by later probes on 1 path, 2 of them around a step change",
-                "note: in 2 cases a path was not judged for a step, because no probe was both sent and received during that step",
+                "warning: in 2 cases a path was not judged for a step, because no probe was both sent and received during that step",
             ]
         );
         let csv = samples_csv(timeline.names(), &labelled[100..102]);

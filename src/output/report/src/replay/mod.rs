@@ -256,7 +256,7 @@ pub fn totals_lines(
         millis(late),
     ))];
     if skew > MAX_SKEW {
-        lines.push(Message::note(format!(
+        lines.push(Message::warning(format!(
             "nodes applied the same step up to {} apart; at most {MAX_SKEW} is expected",
             millis(skew)
         )));

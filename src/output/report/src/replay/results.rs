@@ -182,7 +182,7 @@ pub fn results_messages(
         })
         .sum();
     if unjudged > 0 {
-        lines.push(Message::note(format!(
+        lines.push(Message::warning(format!(
             "in {unjudged} cases a path was not judged for a step, because no probe was \
              both sent and received during that step"
         )));

@@ -65,7 +65,7 @@ pub fn caveat_messages(measurement: &MeasurementData, faults: EmulationFaults) -
         .find_map(|report| Some(report.first_refusal.as_ref()?.message.as_str()));
     [
         (
-            Role::Note,
+            Role::Warning,
             faults.dropped,
             "packets were dropped unintentionally by the backend (netem or the delay line): this \
              is an emulation error"
@@ -86,7 +86,7 @@ pub fn caveat_messages(measurement: &MeasurementData, faults: EmulationFaults) -
                 .to_owned(),
         ),
         (
-            Role::Note,
+            Role::Warning,
             total(reports, |report| report.refused),
             format!(
                 "probes could not be sent: {}",
@@ -106,16 +106,19 @@ pub fn caveat_messages(measurement: &MeasurementData, faults: EmulationFaults) -
             "paths are left out, as their containers have no network in common".to_owned(),
         ),
         (
-            Role::Note,
+            Role::Warning,
             measurement.collected.backwards,
             "packets arrived before they were sent: clocks are out of sync".to_owned(),
         ),
     ]
     .into_iter()
     .filter(|(_, count, _)| *count > 0)
-    .map(|(role, count, what)| Message {
-        role,
-        ..Message::note(pluralize(count, &what))
+    .map(|(role, count, what)| match role {
+        Role::Warning => Message::warning(pluralize(count, &what)),
+        _ => Message {
+            role,
+            ..Message::note(pluralize(count, &what))
+        },
     })
     .chain(late_note(measurement).map(Message::into_context))
     .chain(basis_notes(measurement))
@@ -198,7 +201,7 @@ fn clock_notes(clocks: &NodeClocks, addresses: &BTreeSet<NodeIndex>) -> Vec<Mess
     ))];
     let jumped = clocks.jumped().len();
     if jumped > 0 {
-        notes.push(Message::note(format!(
+        notes.push(Message::warning(format!(
             "the clocks of {jumped} hosts jumped during the measurement"
         )));
     }

@@ -223,7 +223,7 @@ impl ExpectedResults {
         coverage.unverified()
     }
 
-    fn coverage_after(&self, check: &ImpairmentCheck) -> VerificationCoverage {
+    pub(crate) fn coverage_after(&self, check: &ImpairmentCheck) -> VerificationCoverage {
         let mut coverage = self.coverage.clone();
         let skipped = check.large.iter().filter(|path| !path.tried);
         coverage.ask_paths(
@@ -300,7 +300,7 @@ impl ExpectedResults {
         if let Some(widest) = wide.iter().max() {
             let paths = pluralize(wide.len() as u64, "paths with jitter");
             let widest = Span::from_micros(widest.as_nanos() / 1_000);
-            notes.push(Message::note(format!(
+            notes.push(Message::warning(format!(
                 "{paths}: the verdict allows up to {widest} of sampling error in the median \
                  delay; raise --probes to reduce it"
             )));
@@ -320,7 +320,7 @@ impl ExpectedResults {
     pub fn crowding(&self) -> Option<Message> {
         (self.crowded > 0).then(|| {
             let paths = pluralize(self.crowded as u64, "paths");
-            Message::note(format!(
+            Message::warning(format!(
                 "on {paths} probes queue up because the rate limit is too low for them; \
                  raise --interval (twice the interval takes about twice as long)"
             ))
@@ -432,7 +432,8 @@ mod tests {
         assert!(
             notes(10)
                 .iter()
-                .any(|note| note.starts_with("note: 2 paths with jitter: the verdict allows up to")),
+                .any(|note| note
+                    .starts_with("warning: 2 paths with jitter: the verdict allows up to")),
             "{:?}",
             notes(10)
         );
@@ -442,7 +443,7 @@ mod tests {
                 "not judged: rate on 2 paths, jitter on 2 paths, distribution of jitter on 2 paths",
                 "note: 2 paths are judged against the expected median, which differs from the configured delay",
                 "note: a rate limit keeps packets in order, which reduces the jitter of closely spaced probes; to judge the jitter, raise --interval to 8 times the jitter",
-                "note: on 2 paths probes queue up because the rate limit is too low for them; raise --interval (twice the interval takes about twice as long)",
+                "warning: on 2 paths probes queue up because the rate limit is too low for them; raise --interval (twice the interval takes about twice as long)",
             ]
         );
     }

@@ -123,7 +123,7 @@ impl UnverifiedProperty {
     pub fn line(all: &[Self]) -> Option<Message> {
         let parts: Vec<String> = all.iter().map(Self::to_string).collect();
         (!parts.is_empty())
-            .then(|| Message::new(Role::Note, format!("not judged: {}", parts.join(", "))))
+            .then(|| Message::new(Role::Warning, format!("not judged: {}", parts.join(", "))))
     }
 }
 
