@@ -1,7 +1,7 @@
 //! Overwrite protection for output options.
 //!
-//! A file that longhaul did not write for the same purpose is replaced only with `--force`. This is
-//! checked before a command starts.
+//! A file that users may edit, or that longhaul did not write for the same purpose, is replaced
+//! only with `--force`. This is checked before a command starts.
 
 use std::path::{Path, PathBuf};
 
@@ -9,11 +9,9 @@ use anyhow::ensure;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use longhaul_core::sanitize::shown_path;
-use longhaul_core::storage::{self, overwrite_policy};
+use longhaul_core::storage::{self, overwrite_policy::OutputKind};
 use longhaul_netns::capture;
 use longhaul_report::plot::{ENDINGS, converted, png};
-use longhaul_rescheduler::traffic;
-use overwrite_policy::OutputKind;
 
 /// Options that name an output file, as `(command, option, content)`. An entry also applies to the
 /// command's subcommands.
@@ -25,31 +23,18 @@ const OUTPUTS: [(&str, &str, OutputKind); 16] = [
         OutputKind::Binary(capture::FILE_HEADER),
     ),
     ("compare", "plot", OutputKind::Picture),
-    (
-        "measure",
-        "csv",
-        OutputKind::Matrix(overwrite_policy::MEASURED),
-    ),
-    ("place", "output", OutputKind::Placement),
+    ("measure", "csv", OutputKind::Editable),
+    ("place", "output", OutputKind::Editable),
     ("place", "plot", OutputKind::Picture),
-    ("traffic", "output", OutputKind::Table(traffic::HEADER)),
+    ("traffic", "output", OutputKind::Editable),
     ("traffic", "plot", OutputKind::Picture),
-    (
-        "matrix convert",
-        "output",
-        OutputKind::Matrix(overwrite_policy::WRITTEN),
-    ),
-    (
-        "matrix generate",
-        "output",
-        OutputKind::Matrix(overwrite_policy::GENERATED),
-    ),
+    ("matrix convert", "output", OutputKind::Editable),
+    ("matrix generate", "output", OutputKind::Editable),
     ("matrix plot", "output", OutputKind::Picture),
     ("load", "csv", OutputKind::Requests),
     ("man", "folder", OutputKind::ManPage),
-    ("plan new", "output", OutputKind::Plan),
-    // Like a plan, an application is edited afterwards.
-    ("import", "output", OutputKind::Plan),
+    ("plan new", "output", OutputKind::Editable),
+    ("import", "output", OutputKind::Editable),
     ("", "json", OutputKind::Json),
 ];
 
@@ -67,7 +52,11 @@ pub(super) fn with_force(parent: &str, command: Command) -> Command {
         return command;
     }
     let force = Arg::new("force").long("force").action(ArgAction::SetTrue);
-    command.arg(force.help("Overwrite output files even if longhaul did not create them"))
+    command.arg(
+        force.help(
+            "Overwrite output files that you may have edited, or that longhaul did not create",
+        ),
+    )
 }
 
 fn content(command: &str, option: &str) -> Option<OutputKind> {
@@ -84,8 +73,7 @@ fn is_within(command: &str, parent: &str) -> bool {
         .is_some_and(|rest| parent.is_empty() || rest.is_empty() || rest.starts_with(' '))
 }
 
-/// Fails if the command would replace a file that longhaul did not write, or write two outputs to
-/// one file.
+/// Fails if the command would replace a protected file, or write two outputs to one file.
 pub(super) fn check(matches: &ArgMatches) -> anyhow::Result<()> {
     let mut names = Vec::new();
     let mut matches = matches;
@@ -184,7 +172,7 @@ fn check_file(
         return Ok(());
     }
     ensure!(
-        kind != OutputKind::Plan,
+        kind != OutputKind::Editable,
         "--{option} would replace {}, which you may have edited; name another file, or add --force",
         shown_path(file)
     );

@@ -479,8 +479,11 @@ fn outputs_do_not_overwrite_unrelated_files() {
             MATRIX.as_bytes(),
             "{line} --force"
         );
-        assert!(
-            run_in(folder.path(), line).status.code() < Some(2),
+        // Results are replaced by later ones, whereas a user may have edited a matrix.
+        let is_matrix = line.starts_with("matrix convert") || line.starts_with("matrix generate");
+        assert_eq!(
+            run_in(folder.path(), line).status.code() == Some(2),
+            is_matrix,
             "{line}: its own output"
         );
     }

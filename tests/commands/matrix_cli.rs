@@ -183,11 +183,6 @@ fn convert_preserves_delays_and_metadata() {
     assert_eq!(document(&format!("convert {path} --to json")), expected);
 }
 
-/// Removes the comment that marks a file as written by `matrix convert`.
-fn without_mark(text: &str) -> String {
-    text.replacen("# written by longhaul matrix convert\n", "", 1)
-}
-
 #[test]
 fn output_extension_selects_format() {
     let folder = tempfile::tempdir().unwrap();
@@ -204,7 +199,7 @@ fn output_extension_selects_format() {
     printed(&format!("convert {} -o {}", path("t.json"), path("t.csv")));
     let written = std::fs::read_to_string(path("t.csv")).unwrap();
     assert_eq!(
-        without_mark(&written),
+        written,
         std::fs::read_to_string("matrices/trade.csv").unwrap()
     );
     let message = matrix(&format!(
@@ -249,7 +244,7 @@ fn gml_conversion_is_lossless() {
     printed(&format!("convert matrices/trade.csv --output {gml}"));
     let read_back = printed(&format!("convert {gml}"));
     assert_eq!(
-        without_mark(&read_back),
+        read_back,
         std::fs::read_to_string("matrices/trade.csv").unwrap()
     );
     let lossy = "graph [ node [ id 0 ] node [ id 1 ] edge [ source 0 target 1 latency 3 packet_loss 0.5 ] ]";

@@ -91,6 +91,7 @@ fn readme_commands_reproduce_files() {
         .collect();
     assert_eq!(commands.len(), 4);
     for command in commands {
+        let command = command.strip_suffix(" --force").unwrap();
         let (command, path) = command.split_once(" --output ").unwrap();
         let arguments: Vec<&str> = command.split(' ').collect();
         assert_eq!(

@@ -233,8 +233,8 @@ hosts:
         site.fixture.write("router.csv", "0,150\n0,0\n");
         site.run("apply router.csv --for 10m --hosts router.yaml", 0);
         site.run("set h1 h2 --delay 50ms --hosts h1,h2", 0);
-        let measure =
-            "measure --probes 5 --tolerance 0%,45ms --append day.csv --csv now.csv --hosts h1,h2";
+        let measure = "measure --probes 5 --tolerance 0%,45ms --append day.csv --csv now.csv \
+                       --force --hosts h1,h2";
         site.run(measure, 0);
         let matrix = fs::read_to_string(site.fixture.path("now.csv")).unwrap();
         let line = matrix.lines().find(|line| line.starts_with("h1,")).unwrap();

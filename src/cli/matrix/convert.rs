@@ -11,7 +11,6 @@ use super::external_formats;
 use super::input_notes::noted;
 use super::input_options::shown;
 use super::output_options::MatrixOutputArgs;
-use longhaul_core::storage::overwrite_policy::CONVERTED;
 use longhaul_formats::{DelayUnit, FormatReader, NamedFormat, ReadOptions};
 
 /// Convert a matrix to another format, unit or layout
@@ -62,7 +61,7 @@ pub(super) fn run(args: &ConvertArgs, out: &mut dyn Write) -> anyhow::Result<Exi
     if matches!(reader, None | Some(FormatReader::File(_))) {
         args.target.note_unused_addresses();
     }
-    let mut matrix = match (args.from, &args.matrices[..]) {
+    let matrix = match (args.from, &args.matrices[..]) {
         (
             Some(&NamedFormat {
                 reader: FormatReader::File(parse),
@@ -101,12 +100,6 @@ pub(super) fn run(args: &ConvertArgs, out: &mut dyn Write) -> anyhow::Result<Exi
         }
     };
     args.split.check_used()?;
-    // This comment marks the file as one that a later conversion may replace.
-    let comments = &mut matrix.metadata.comments;
-    if args.target.output != Path::new("-") && !comments.iter().any(|comment| comment == CONVERTED)
-    {
-        comments.push(CONVERTED.to_owned());
-    }
     args.target.write(&matrix, out)?;
     Ok(ExitCode::SUCCESS)
 }
