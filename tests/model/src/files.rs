@@ -227,6 +227,10 @@ fn rate(link: Option<Link>) -> Option<String> {
     link.map(|link| format!("{}kbit", link.rate))
 }
 
+fn rate_cell(link: Option<Link>) -> String {
+    rate(link).unwrap_or_else(|| "none".to_owned())
+}
+
 /// Returns the cells of a trace line for each path and each node.
 fn trace_records(network: &Network) -> Vec<BTreeMap<&'static str, String>> {
     let paths = pairs().map(|(from, to)| {
@@ -237,14 +241,14 @@ fn trace_records(network: &Network) -> Vec<BTreeMap<&'static str, String>> {
             ("delay", path.delay.to_string()),
             ("jitter", path.jitter.to_string()),
             ("loss", format!("{}%", path.loss)),
-            ("rate", rate(path.link).unwrap_or_default()),
+            ("rate", rate_cell(path.link)),
         ])
     });
     let nodes = (0..NODES).map(|node| {
         BTreeMap::from([
             ("node", NAMES[node].to_owned()),
-            ("up", rate(network.up[node]).unwrap_or_default()),
-            ("down", rate(network.down[node]).unwrap_or_default()),
+            ("up", rate_cell(network.up[node])),
+            ("down", rate_cell(network.down[node])),
         ])
     });
     paths.chain(nodes).collect()

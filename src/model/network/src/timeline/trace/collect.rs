@@ -115,7 +115,7 @@ impl TraceInput<'_> {
         if options.selection.is_given() {
             trace.keep_selected_nodes(&options.selection);
         }
-        trace.sort_and_fill(&summary.empty_rates);
+        trace.sort_and_fill();
         trace.start_at(extent.offset(extent.start));
         trace.window_length = (selector.until.filter(|until| *until <= selector.latest))
             .map(|until| saturating_span(until.saturating_sub(extent.start)).min(LATEST));
@@ -150,7 +150,7 @@ impl Trace {
         self.names.retain(|name| nodes.contains(name));
     }
 
-    fn sort_and_fill(&mut self, empty_rates: &BTreeSet<u64>) {
+    fn sort_and_fill(&mut self) {
         if self.has_round_trips {
             add_reverse_paths(&mut self.paths);
         }
@@ -159,15 +159,7 @@ impl Trace {
         self.shared_links.sort_by_key(|entry| entry.at);
         let gaps = self.paths.iter().filter(|line| line.values.delay.is_none());
         self.without_delay = gaps.map(|line| line.line).collect();
-        let lifted = fill_gaps(&mut self.paths, &mut self.links);
-        let mut emptied = lifted.intersection(empty_rates);
-        if let Some(first) = emptied.next() {
-            self.notes.push(format!(
-                "empty cells remove the rate limit on {} of the lines, starting at line {first}; \
-                 write `none` if that is intended, `NaN` for a missing sample, or 0 for an outage",
-                1 + emptied.count()
-            ));
-        }
+        fill_gaps(&mut self.paths, &mut self.links);
     }
 
     /// Makes `start` the time 0, and moves the lines that are still in force there.

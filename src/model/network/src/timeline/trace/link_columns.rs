@@ -5,7 +5,7 @@ use longhaul_formats::Quantity;
 use longhaul_sheet::{HeaderRow, NumberFormatDetector, Row, SheetErrorKind};
 
 use super::super::trace_error::TraceErrorKind;
-use super::path_values::{is_gap, is_zero, without_zero_fraction};
+use super::path_values::{is_zero, keeps_rate, without_zero_fraction};
 use crate::intended::RateOrNone;
 use longhaul_shaping::is_discipline;
 use longhaul_shaping::{AccessLink, QueueConfig};
@@ -165,7 +165,7 @@ impl LinkColumns {
     ) -> Result<Option<RateOrNone>, CellError> {
         let Some(column) = self
             .find(name)
-            .filter(|column| !is_gap(row.get(column.index)))
+            .filter(|column| !keeps_rate(row.get(column.index)))
         else {
             return Ok(None);
         };

@@ -91,11 +91,16 @@ impl PathLine {
     }
 }
 
-/// Returns `true` if a cell marks a missing sample, as `NaN` does. An empty cell, a dash and `none`
-/// switch a value off instead.
+/// Returns `true` if a cell marks a missing sample, as `NaN` does. A dash and `none` switch a value
+/// off instead, and so does an empty jitter or loss.
 pub(super) fn is_gap(cell: &str) -> bool {
     let word = cell.trim().trim_matches(['-', '–', '—', '−']);
     is_missing_value(cell) && !word.is_empty() && !word.eq_ignore_ascii_case("none")
+}
+
+/// Returns `true` if the cell of a rate keeps the previous value, as an empty delay does.
+pub(super) fn keeps_rate(cell: &str) -> bool {
+    cell.is_empty() || is_gap(cell)
 }
 
 /// Removes a fraction of zero, as in the `1500.0` that data frames write for a count.
@@ -112,22 +117,11 @@ pub(super) fn is_zero(text: &str) -> bool {
 }
 
 /// Replaces missing samples with the previous value of their path or node. The lines are in
-/// chronological order. Returns the numbers of the lines that remove a rate of the previous one.
-pub(super) fn fill_gaps(paths: &mut [PathLine], nodes: &mut [NodeEntry]) -> BTreeSet<u64> {
-    let mut lifted = BTreeSet::new();
-    let mut fill_rate = |line: u64, rate: &mut Option<RateOrNone>, previous: Option<RateOrNone>| {
-        if let (Some(RateOrNone(None)), Some(RateOrNone(Some(_)))) = (*rate, previous) {
-            lifted.insert(line);
-        }
-        *rate = rate.or(previous);
-    };
+/// chronological order.
+pub(super) fn fill_gaps(paths: &mut [PathLine], nodes: &mut [NodeEntry]) {
     let mut latest: BTreeMap<_, &PathValues> = BTreeMap::new();
     for PathLine {
-        line,
-        from,
-        to,
-        values,
-        ..
+        from, to, values, ..
     } in paths
     {
         let path = (&*from, &*to);
@@ -135,19 +129,18 @@ pub(super) fn fill_gaps(paths: &mut [PathLine], nodes: &mut [NodeEntry]) -> BTre
             values.delay = values.delay.or(previous.delay);
             values.jitter = values.jitter.or(previous.jitter);
             values.loss = values.loss.or(previous.loss);
-            fill_rate(*line, &mut values.rate, previous.rate);
+            values.rate = values.rate.or(previous.rate);
         }
         latest.insert(path, values);
     }
     let mut latest: BTreeMap<&NodeName, &NodeEntry> = BTreeMap::new();
     for entry in nodes {
         if let Some(previous) = latest.get(&entry.node) {
-            fill_rate(entry.line, &mut entry.up, previous.up);
-            fill_rate(entry.line, &mut entry.down, previous.down);
+            entry.up = entry.up.or(previous.up);
+            entry.down = entry.down.or(previous.down);
         }
         latest.insert(&entry.node, entry);
     }
-    lifted
 }
 
 /// Gives the other half of each round trip to the reverse path, unless that has lines of its own.

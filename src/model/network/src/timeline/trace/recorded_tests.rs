@@ -58,7 +58,11 @@ paths:
         ipv6: None,
         networks: Vec::new(),
     });
-    let base = network(&BASE.replace("DOWN", "9mbit").replace(", FIELDS", ""));
+    let base = network(
+        &BASE
+            .replace("DOWN", "9mbit")
+            .replace("FIELDS", "delay: +0ms"),
+    );
     for (field, value) in [
         ("delay", "50ms"),
         ("jitter", "3ms"),
@@ -151,7 +155,7 @@ fn loss_keeps_the_bursts_of_the_base() {
 #[test]
 fn missing_samples_keep_the_previous_value() {
     let trace = parse(
-        "time,from,to,delay,loss,rate_mbit\n2,a,b,,null,NaN\n0,a,b,NA,NA,NA\n1,a,b,30,1%,2\n3,a,b,30,,\n",
+        "time,from,to,delay,loss,rate_mbit\n2,a,b,,null,NaN\n0,a,b,NA,NA,NA\n1,a,b,30,1%,2\n3,a,b,30,,\n4,a,b,30,,none\n",
     );
     assert_eq!(
         steps(&trace, "defaults: {rate: 9mbit}", 0),
@@ -159,6 +163,7 @@ fn missing_samples_keep_the_previous_value() {
             "20ms rate 9mbit",
             "30ms loss 1% rate 2mbit",
             "30ms loss 1% rate 2mbit",
+            "30ms rate 2mbit",
             "30ms"
         ]
     );
@@ -166,15 +171,15 @@ fn missing_samples_keep_the_previous_value() {
         trace.notes()[2],
         "column `rate_mbit` has missing samples on 2 of its lines, starting at line 2; the previous value is kept"
     );
-    assert!(
-        trace.notes()[3]
-            .starts_with("empty cells remove the rate limit on 1 of the lines, starting at line 5")
-    );
 
-    let trace = parse("time,node,up\n0,a,1mbit\n1,a,NaN\n2,a,none\n");
+    let trace = parse("time,node,up\n0,a,1mbit\n1,a,NaN\n2,a,\n3,a,none\n");
     assert_eq!(
         steps(&trace, "", 0)[1..],
-        ["20ms uplink 1mbit queue 100ms", "20ms"]
+        [
+            "20ms uplink 1mbit queue 100ms",
+            "20ms uplink 1mbit queue 100ms",
+            "20ms"
+        ]
     );
     assert_eq!(trace.notes().len(), 1);
 }

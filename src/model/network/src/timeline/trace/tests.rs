@@ -79,7 +79,7 @@ fn accepts_all_unit_notations() {
 #[test]
 fn trailing_cells_are_optional() {
     let text = "time,from,to,delay,jitter,loss,rate\n0,a,b,20,1,0.5%,10mbit\n1,a,b,20\n";
-    assert_eq!(describe(text).unwrap()[1], "1s a>b 20ms");
+    assert_eq!(describe(text).unwrap()[1], "1s a>b 20ms rate 10mbit");
 }
 
 #[test]
@@ -209,7 +209,8 @@ fn missing_columns_keep_base_values() {
     for (columns, cells, expected) in [
         ("", "", "30ms jitter 2ms uniform rate 1mbit queue 200ms"),
         (",jitter,rate", ",,2mbit", "30ms rate 2mbit queue 200ms"),
-        (",jitter,rate", ",,", "30ms"),
+        (",jitter,rate", ",,", "30ms rate 1mbit queue 200ms"),
+        (",jitter,rate", ",,none", "30ms"),
         (",jitter,queue_ms", ",0,50", "30ms rate 1mbit queue 50ms"),
         (",jitter,queue (kB)", ",0,50", "30ms rate 1mbit queue 50kB"),
         (",jitter,queue", ",0,50", "30ms rate 1mbit queue 50"),
@@ -251,7 +252,7 @@ fn node_lines_change_access_links() {
         queue: "50ms".parse().unwrap(),
     };
     base.network.downlinks.insert(0, link);
-    let text = "time,from,to,delay,node,up_mbit,down,queue\n1,,,,a,8,2mbit,20ms\n2,a,b,30\n3,,,,a,,1mbit\n4,,,,a\n";
+    let text = "time,from,to,delay,node,up_mbit,down,queue\n1,,,,a,8,2mbit,20ms\n2,a,b,30\n3,,,,a,none,1mbit\n4,,,,a,,-\n";
     assert_eq!(
         rows(&parse_trace("t.csv", text).unwrap(), &base).unwrap(),
         [

@@ -30,7 +30,7 @@ impl TraceReader<'_> {
         notes
     }
 
-    /// Records the missing samples and the empty rates of a line.
+    /// Records the missing samples of a line.
     pub(super) fn record_gaps(&mut self, row: &Row, line: &TraceLine) {
         let mut samples: Vec<usize> = self.links.queue_index().into_iter().collect();
         let rates: Vec<usize> = match line {
@@ -45,9 +45,6 @@ impl TraceReader<'_> {
                 self.index(ColumnMeaning::Rate).into_iter().collect()
             }
         };
-        if rates.iter().any(|index| row.get(*index).is_empty()) {
-            self.empty_rates.insert(row.line);
-        }
         samples.extend(rates);
         samples.retain(|index| is_gap(row.get(*index)));
         samples.extend(self.index(ColumnMeaning::Delay).filter(|index| match line {
