@@ -142,12 +142,7 @@ impl ConfigDocument {
                 return Err((domain.spot, message));
             }
         }
-        if let (Some(execute), None) = (&self.execute, &self.key) {
-            let message = "`execute` needs a `key`, so that only managers can stop services; \
-                create one with `head -c 32 /dev/urandom | base64 > managers.key`, and add `key: \
-                managers.key`";
-            return Err((execute.spot, message.to_owned()));
-        }
+        self.check_key()?;
         let longest = self.rules.longest.as_ref();
         let mut times = [&self.propose.every, &self.propose.timeout]
             .map(|at| (at.spot, at.value.0))
@@ -165,6 +160,29 @@ impl ConfigDocument {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Fails if others than the managers could vote, or stop services.
+    fn check_key(&self) -> Result<(), (YamlLocation, String)> {
+        const REMEDY: &str = "create one with `head -c 32 /dev/urandom | base64 > managers.key`, \
+            and add `key: managers.key`";
+        if self.key.is_some() {
+            return Ok(());
+        }
+        if let Some(execute) = &self.execute {
+            let message = format!(
+                "`execute` needs a `key`, so that only managers can stop services; {REMEDY}"
+            );
+            return Err((execute.spot, message));
+        }
+        let mut addresses = self.managers.value.iter().filter_map(|entry| entry.address);
+        if let Some(address) = addresses.find(|address| !address.ip().is_loopback()) {
+            let message = format!(
+                "anyone could impersonate the manager at {address} without a `key`; {REMEDY}"
+            );
+            return Err((self.managers.spot, message));
+        }
+        Ok(())
     }
 
     fn rules(&self) -> VotingRules {
@@ -369,6 +387,7 @@ state: y.state
                 "unsupported apiVersion `longhaul/v3`",
             ),
             ("127.0.0.1:7401", "here", "m.yaml:4:"),
+            ("127.0.0.1:7402", "10.0.0.2:7402", "without a `key`"),
             ("127.0.0.1:7401", "127.0.0.1:7402", twice),
             ("domain: x", "domain: y", twice),
             (

@@ -131,6 +131,13 @@ impl Credentials {
         self.authorities.is_some() || self.identity.is_some()
     }
 
+    /// Returns `true` if a request would show secret headers to a server whose certificate no
+    /// authority of these credentials checks.
+    pub(crate) fn lacks_authority(&self) -> bool {
+        let has_secrets = self.headers.keys().any(|name| name != hyper::header::HOST);
+        has_secrets && self.authorities.is_none()
+    }
+
     /// Removes the values of the headers from a server's message, which may repeat the request.
     pub(crate) fn redact(&self, message: &str) -> String {
         self.headers
@@ -199,6 +206,20 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn secret_headers_need_an_authority() {
+        for (files, expected) in [
+            (&[("token", "sesame")][..], true),
+            (&[("headers", "X-Key: sesame")], true),
+            (&[("token", "sesame"), ("ca.crt", "pem")], false),
+            (&[("headers", "Host: shop")], false),
+        ] {
+            let texts = files.iter().map(|(name, text)| (*name, (*text).to_owned()));
+            let credentials = Credentials::parse(texts.collect()).unwrap();
+            assert_eq!(credentials.lacks_authority(), expected, "{files:?}");
+        }
+    }
 
     proptest! {
         #[test]

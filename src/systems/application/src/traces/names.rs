@@ -53,11 +53,13 @@ pub(super) fn service(text: &str) -> Option<String> {
 /// Returns the leading words of an operation's name, joined with `-`.
 ///
 /// Some tracers name spans after a URL or a statement. Its query, literals, credentials and
-/// addresses are dropped, as are words that look like identifiers, because they may be secret.
+/// addresses are dropped, as are words that look like identifiers and all but the first segment of
+/// a path, because they may be secret.
 pub(super) fn operation(text: &str) -> Option<String> {
     let start = text.split(['?', '#', '=', '\'', '"', ';']).next()?;
     let words: Vec<&str> = start
-        .split([' ', '/'])
+        .split(' ')
+        .flat_map(public_segments)
         .filter(|part| !part.contains(['@', '%']))
         .flat_map(|part| part.split(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_'))
         .filter(|word| is_word(word))
@@ -65,6 +67,23 @@ pub(super) fn operation(text: &str) -> Option<String> {
         .take(MAX_WORDS)
         .collect();
     (!words.is_empty()).then(|| words.join("-"))
+}
+
+/// Splits a path or URL at its slashes, and leaves out the segments that may hold a token.
+///
+/// A route such as `/orders/{id}` has placeholders in their place, so it is kept whole.
+fn public_segments(text: &str) -> impl Iterator<Item = &str> {
+    let is_route = text.contains("/{") || text.contains("/:") || text.contains("/<");
+    let count = if is_route {
+        usize::MAX
+    } else if text.contains("://") {
+        // The scheme, an empty segment, the host, and the path's first segment.
+        4
+    } else {
+        // Nothing, a host or the service of an RPC precedes the first slash.
+        2
+    };
+    text.split('/').take(count)
 }
 
 /// Returns `true` for letters that are followed by at most one digit, such as `orders` or `v2`.
@@ -86,11 +105,14 @@ mod tests {
         for (text, expected) in [
             ("GET /api/v2/orders/{id}", Some("GET-api-v2-orders-id")),
             ("GET /orders/1234?token=abc", Some("GET-orders")),
-            ("GET /u/3fa85f64-abcd-4562-b3fc/cart", Some("GET-u-cart")),
+            ("GET /u/3fa85f64-abcd-4562-b3fc/cart", Some("GET-u")),
+            ("POST /hooks/XkqPzLmN", Some("POST-hooks")),
+            ("GET http://shop/reset/sesame", Some("GET-http-shop-reset")),
+            ("shop.Cart/AddItem", Some("shop-Cart-AddItem")),
             ("SELECT 'secret'", Some("SELECT")),
             (
                 "GET https://bob:secret@host/a.b@example.com/x",
-                Some("GET-https-x"),
+                Some("GET-https"),
             ),
             ("/*", None),
         ] {

@@ -95,6 +95,9 @@ fn request(
             return Err(PeriodicCheckError::NoTls(probe.path.clone()));
         }
         Scheme::Http => "http",
+        Scheme::Https if credentials.lacks_authority() => {
+            return Err(PeriodicCheckError::NoAuthority(probe.path.clone()));
+        }
         Scheme::Https => {
             if let Ok(host) =
                 HeaderValue::try_from(format!("{name}.{}.svc:{port}", snapshot.namespace))

@@ -31,6 +31,11 @@ pub(super) enum PeriodicCheckError {
     Secret(String, CredentialsError),
     #[error("the Secret of the probe {0} has certificates; set `scheme: HTTPS`")]
     NoTls(String),
+    #[error(
+        "the probe {0} would send its Secret to a server whose certificate is not checked; add \
+         that certificate or its authority to the Secret as `ca.crt`"
+    )]
+    NoAuthority(String),
     /// A probe is too slow for its slot. Holds a description.
     #[error("{0}")]
     SlowProbe(String),

@@ -12,6 +12,9 @@ use longhaul_core::units::{Moment, Span};
 /// Name of the application file that managers read.
 pub(super) const APPLICATION: &str = "application.yaml";
 
+/// Name of the file with the key that authenticates the managers' packets.
+pub(super) const KEY: &str = "managers.key";
+
 pub(super) fn log_name(node: NodeIndex) -> String {
     format!("manager-{}.log", node + 1)
 }
@@ -66,6 +69,7 @@ pub(super) fn config(settings: &ManagerSettings, nodes: &[Node], seed: u64) -> V
         "domain": names[settings.own],
         "application": APPLICATION,
         "managers": managers,
+        "key": KEY,
         "propose": {"every": settings.every.to_string(), "timeout": settings.timeout.to_string()},
         "order": order,
         "rotation": if settings.rotation == LeaderRotation::WhenIdle { "idle" } else { "each" },

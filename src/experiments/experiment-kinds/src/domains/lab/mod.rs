@@ -3,6 +3,8 @@
 mod manager_files;
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
@@ -135,11 +137,13 @@ impl TrialBackend for LabManagers<'_> {
             .limits(self.trial)
             .write_to(&mut application, &self.domains);
         let application = application.to_string();
+        let key = new_key().context("cannot create the managers' key")?;
         for settings in settings(self.plan, self.trial) {
             let node = settings.own;
             let config = config(&settings, self.lab.nodes(), seed(self.trial, node));
             let files = &self.lab.files;
             files.write(node, manager_files::APPLICATION, &application)?;
+            files.write(node, manager_files::KEY, &key)?;
             files.write(node, &config_name(node), &config.to_string())?;
         }
         let nodes = 0..self.domains.names.len();
@@ -226,6 +230,13 @@ impl ManagerGroup for LabManagers<'_> {
     fn leader(&self) -> Option<NodeIndex> {
         leader(&self.log().ok()?)
     }
+}
+
+/// Returns a key for one trial. It does not follow from the seed, which the plan makes public.
+fn new_key() -> io::Result<String> {
+    let mut bytes = [0; 16];
+    File::open("/dev/urandom")?.read_exact(&mut bytes)?;
+    Ok(format!("{:032x}", u128::from_ne_bytes(bytes)))
 }
 
 fn config_name(node: NodeIndex) -> String {

@@ -42,6 +42,11 @@ pub enum ProbeError {
     Proxied,
     #[error("the Secret has certificates, but the URL does not use TLS; use https://")]
     NoTls,
+    #[error(
+        "the API server would send the Secret to a server whose certificate it does not check; \
+         probe a URL that this machine can reach"
+    )]
+    Unchecked,
     #[error("the namespace has no Service `{0}` with a port")]
     NoService(String),
     #[error("`kubectl proxy` did not start: {0}")]
@@ -168,6 +173,9 @@ impl ExternalProbe {
                         .any(|name| credentials.headers.contains_key(name))
                 {
                     return Err(ProbeError::Proxied);
+                }
+                if is_tls && credentials.lacks_authority() {
+                    return Err(ProbeError::Unchecked);
                 }
                 let services = SERVICES.path(Some(namespace));
                 let port = list::<Service>(api, &services)?
