@@ -23,7 +23,7 @@ use longhaul_core::topology::NodeName;
 use longhaul_jobs::supervision::SignalQueue;
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::{Expiry, IntendedNetwork, NetworkChanges, Regions, RuleChange};
-use longhaul_testbed::effective_tcp::unapplied_tcp_note;
+use longhaul_testbed::lab_settings::LabSettings;
 use longhaul_testbed::port::{
     ConnectPurpose, ConnectedTestbed, MonitorEvent, TestbedSelection, UnresolvedDelays,
     this_command, writes,
@@ -94,9 +94,12 @@ impl ApplyArgs {
         let names = delays.table.matrix().names();
         leave_out_new_nodes(selection, names, &delays.place, purpose)?;
         if let Some(cluster) = selection.cluster() {
+            // The objects of a cluster are declared without a connection, which would check this.
+            LabSettings::default().check(&delays.table, &delays.place)?;
             let missed = cluster.missed_traffic(&delays.table);
             output::eprint(missed.into_iter().map(Message::warning));
         }
+        note_programs(&delays.table);
         Ok(delays)
     }
 }
@@ -141,7 +144,6 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
 
     if let Some(stay) = args.stay.time().filter(|_| !args.dry_run) {
         if args.objects.objects {
-            note_ignored(&delays.table, None);
             let cluster = selection.cluster().context("--objects needs --kube")?;
             let objects = cluster.objects(&delays, args.objects.expiry(stay))?;
             return printed_objects::print(&objects, out);
@@ -157,7 +159,6 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
             let report = declaration.declare(&delays, stay)?;
             output::eprint(changes.iter().flat_map(|changes| changes.notes(false)));
             json.write(|| to_json(formats::APPLY, json!({ "changes": changes })))?;
-            note_ignored(&delays.table, None);
             return Ok(yes_or_no(hold::print(&report, out)?));
         }
     }
@@ -191,9 +192,8 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         let document = json!({ testbed.identity.kind: testbed.identity.name, "operations": operations, "changes": changes });
         to_json(formats::APPLY, document)
     })?;
-    note_ignored(&delays.table, Some(&testbed));
     let mut messages = notes(&testbed, &intended);
-    messages.extend(longhaul_testbed::netem_caveats(&outcome).map(Message::note));
+    messages.extend(longhaul_testbed::netem_caveats(&outcome).map(Message::warning));
     messages.push(Message::detail(format!(
         "{}, {}",
         writes(operations),
@@ -252,8 +252,8 @@ fn changes_by(
     testbed.changes_to(&rows).ok()
 }
 
-/// Locks the nodes for this command. Returns a note for the user if the command will replace delays
-/// that an earlier `--detach` left in place.
+/// Locks the nodes for this command. Returns a message if the command will replace delays that
+/// an earlier `--detach` left in place.
 pub(super) fn claim(
     testbed: &mut ConnectedTestbed,
     verb: &str,
@@ -271,11 +271,14 @@ pub(super) fn claim(
         .map_or_else(String::new, |names| {
             format!(", but not those of its further members {names}")
         });
-    Ok(replaces.then(|| {
-        MonitorEvent::Note(Message::note(format!(
-            "this replaces the existing delays of {testbed}{others}"
-        )))
-    }))
+    // Delays that this command holds end with it, and the earlier ones do not return.
+    let label = if will_detach {
+        Message::note
+    } else {
+        Message::warning
+    };
+    let text = format!("this replaces the existing delays of {testbed}{others}");
+    Ok(replaces.then(|| MonitorEvent::Note(label(text))))
 }
 
 /// Describes a matrix as in `12 paths, 30–170 ms`.
@@ -305,24 +308,8 @@ pub(super) fn notes(testbed: &ConnectedTestbed, intended: &IntendedNetwork) -> V
     lines
 }
 
-/// Prints a note for each part of the input that has no effect on this testbed. Such parts are not
-/// errors, because existing scripts contain them.
-pub(super) fn note_ignored(table: &IntendedNetwork, testbed: Option<&ConnectedTestbed>) {
-    if table.mtu().is_some() {
-        output::eprint([Message::note(
-            "`mtu:` only applies when a lab starts, so no interface was changed",
-        )]);
-    }
-    output::eprint(
-        testbed
-            .is_none()
-            .then(|| table.clone().unshared().unshared_note())
-            .flatten(),
-    );
-    output::eprint(unapplied_tcp_note(
-        table.tcp(),
-        testbed.and_then(ConnectedTestbed::tcp).as_ref(),
-    ));
+/// Prints a note if the file has programs, which a running testbed does not start.
+pub(super) fn note_programs(table: &IntendedNetwork) {
     if table.has_programs() {
         output::eprint([Message::note(
             "`programs:` only applies to `longhaul lab up` and `verify`, so no program was \

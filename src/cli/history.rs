@@ -139,7 +139,7 @@ pub(super) fn run(args: &HistoryArgs, out: &mut dyn Write) -> anyhow::Result<Exi
         json!({ "outcome": outcome, "checks": names, "message": message, "operations": operations, "notes": notes })
     })? {
         let checked = names.join(" and ");
-        let mut messages: Vec<_> = notes.iter().map(Message::note).collect();
+        let mut messages: Vec<_> = notes.iter().map(Message::warning).collect();
         messages.extend(
             args.output
                 .iter()

@@ -54,7 +54,7 @@ nftables table to the host, which are removed with the lab.")]
     #[command(after_help = "\
 Examples:
   longhaul lab run net.csv -- longhaul lab exec paris -- ping -c 3 tokyo
-  longhaul lab run --virtual net.csv -- sleep 3600
+  longhaul lab run --virtual net.csv -- longhaul lab exec paris -- ping -c 600 tokyo
 
 The command runs outside the nodes. It can use `longhaul lab exec`, `set` and the other commands,
 which find the lab through $LONGHAUL_LAB. Files that it writes to the directory $LONGHAUL_RESULTS
@@ -86,12 +86,12 @@ Exit code: 0 success, 1 packets are missing from the capture, 2 an input or syst
     /// Forward local ports to nodes
     #[command(after_help = "\
 Examples:
-  longhaul lab forward 8080:paris:80       # then open http://localhost:8080/
-  longhaul lab forward 5432:oslo:5432 8080:paris:80
+  longhaul lab forward --client oslo 8080:paris:80         # at localhost:8080
+  longhaul lab forward --client none 5432:oslo:5432 8080:paris:80
   longhaul lab forward --client paris 0:tokyo:6379 --json   # on a free port
 
-Without --client, connections originate on the target node itself, so no delay or partition applies
-to them. Forwarding continues until Ctrl-C, or until the lab stops.")]
+A lab needs --client. With `--client none`, connections start on the target node itself, so no delay
+or partition applies to them. Forwarding continues until Ctrl-C, or until the lab stops.")]
     Forward(ForwardArgs),
     /// List the programs from the lab file, with their log files
     #[command(after_help = "\

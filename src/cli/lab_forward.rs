@@ -15,12 +15,16 @@ use longhaul_core::message::Message;
 use longhaul_netns::port_forward;
 use longhaul_netns::port_forward::PortForward;
 
+/// The value of `--client` for connections that start in their destination.
+const NO_CLIENT: &str = "none";
+
 #[derive(Debug, Args)]
 pub(super) struct ForwardArgs {
     /// Name of the lab [default: the only running lab]
     #[arg(long, add = shell_completion::labs())]
     name: Option<String>,
-    /// Open the forwarded connections from this node, so that its delays and partitions affect them
+    /// Open the forwarded connections from this node, so that its delays and partitions affect them;
+    /// `none` connects without passing through the network
     #[arg(long = "client", value_name = "NODE", add = shell_completion::nodes())]
     from: Option<String>,
     /// Ports to forward, as `[ADDRESS:]LOCAL_PORT:NODE:NODE_PORT`, such as 8080:n1:80. Local port 0
@@ -43,7 +47,6 @@ pub(super) fn run(args: &ForwardArgs, out: &mut dyn Write) -> anyhow::Result<Exi
             args,
             &project.identity.name,
             from.or(Some("here")),
-            true,
             &forwards,
             out,
         )?;
@@ -55,9 +58,14 @@ pub(super) fn run(args: &ForwardArgs, out: &mut dyn Write) -> anyhow::Result<Exi
     }
     let mut lab = longhaul_netns::find_running(args.name.as_deref())?;
     let name = lab.info().name.clone();
+    anyhow::ensure!(
+        from.is_some() || port_forward::impairs_loopback(&lab),
+        "--client is missing; name the node whose delays and partitions the connections get, or \
+         bypass the network with `--client {NO_CLIENT}`"
+    );
+    let from = from.filter(|from| *from != NO_CLIENT || lab.find_node(from).is_ok());
     let forwards = port_forward::start(&mut lab, &args.ports, from, print_error)?;
-    let is_delayed = from.is_some() || port_forward::impairs_loopback(&lab);
-    announce(args, &name, from, is_delayed, &forwards, out)?;
+    announce(args, &name, from, &forwards, out)?;
     lab.wait_for_end();
     anyhow::bail!("lab `{name}` has stopped")
 }
@@ -66,7 +74,6 @@ fn announce(
     args: &ForwardArgs,
     name: &str,
     from: Option<&str>,
-    is_delayed: bool,
     forwards: &[PortForward],
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
@@ -81,14 +88,6 @@ fn announce(
         let path = from.map_or_default(|from| format!(", connecting from {from}"));
         for PortForward { listen, node, port } in forwards {
             writeln!(out, "forwarding {listen} to port {port} of {node}{path}")?;
-        }
-        if !is_delayed {
-            output::print(
-                out,
-                [Message::note(
-                    "these connections are not delayed; add --client NODE to delay them",
-                )],
-            )?;
         }
         output::print(out, [Message::result("press Ctrl-C to stop")])?;
     }

@@ -54,8 +54,8 @@ impl LabSetupArgs {
     }
 }
 
-/// Warns of each node whose name resolves to another node, or to the loopback address.
-fn taken_name_warnings(nodes: &[NodeName]) -> Vec<Message> {
+/// Fails if a node's name resolves to another node, or to the loopback address.
+fn check_names(nodes: &[NodeName]) -> anyhow::Result<()> {
     let all = host_names(nodes);
     let taken: BTreeSet<String> = all
         .iter()
@@ -63,30 +63,29 @@ fn taken_name_warnings(nodes: &[NodeName]) -> Vec<Message> {
         .map(|name| name.to_lowercase())
         .collect();
 
-    let mut warnings = Vec::new();
     for (node, own) in nodes.iter().zip(&all) {
         let name = node.as_str().to_lowercase();
         let is_own = own.iter().any(|own| own.eq_ignore_ascii_case(&name));
-        if !is_own && (name == "localhost" || taken.contains(&name)) {
-            warnings.push(Message::warning(format!(
-                "programs cannot reach node `{node}` by that name, which resolves to another \
-                 address; rename the node"
-            )));
-        }
+        anyhow::ensure!(
+            is_own || (name != "localhost" && !taken.contains(&name)),
+            "programs could not reach node `{node}` by that name, which resolves to another \
+             address; rename the node"
+        );
     }
-    warnings
+    Ok(())
 }
 
 /// Starts a lab, including its delays, its route to external networks and its programs. Returns the
-/// lab, a description of its backends, and notes for the user.
+/// lab, a description of its backends, and notes for the user. The lab of a job collects evidence.
 pub(super) fn bring_up(
     args: &LabSetupArgs,
     intended: &IntendedNetwork,
     name: &str,
     files: ProgramFileLifetime,
-    watches_sockets: bool,
+    is_job: bool,
 ) -> anyhow::Result<(Lab, String, Vec<Message>)> {
     let matrix = intended.matrix();
+    check_names(matrix.names())?;
     let is_for_test = matches!(files, ProgramFileLifetime::Temporary);
     let nesting = longhaul_netns::check_nesting(is_for_test)?;
     let programs = lab_programs::from_input(&args.matrix, matrix.names())?;
@@ -106,8 +105,9 @@ pub(super) fn bring_up(
             mtu: args.mtu.or(intended.mtu()),
             keep_awake,
             line: args.line.choice_for(intended),
-            is_for_test,
-            watches_sockets,
+            is_for_test: is_job,
+            // Polling would keep virtual time from skipping idle periods.
+            watches_sockets: is_job && !longhaul_uml::is_inside(),
             ..LabOptions::from_intended(intended)
         },
     )?;
@@ -126,7 +126,6 @@ pub(super) fn bring_up(
     notes.extend(intended.note_messages());
     notes.extend(queue_note(intended));
     notes.extend(longhaul_netns::name_notes());
-    notes.extend(taken_name_warnings(matrix.names()));
     if wants_awake && !keep_awake {
         notes.push(Message::note(
             "the CPUs are not kept awake, because busy-waiting would use up the cgroup's \

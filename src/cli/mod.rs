@@ -20,6 +20,7 @@ mod hold;
 mod import;
 mod interrupt_handler;
 mod kube;
+mod job_options;
 mod lab;
 mod lab_capture;
 mod lab_exec;
@@ -254,7 +255,7 @@ fn main() -> ExitCode {
         Ok((cli, matches)) => finish(|out| {
             verbosity::start(cli.verbose, cli.quiet, &matches, &arguments)?;
             overwrite_protection::check(&matches)?;
-            unused_inputs::warn_about_options(&parser, &matches);
+            unused_inputs::check_options(&parser, &matches)?;
             // Servers run for long, and should not hold the help of all commands.
             drop(parser);
             dispatch(cli.command, out)

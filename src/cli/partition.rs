@@ -321,7 +321,7 @@ fn print_healed(
             .iter()
             .map(|leak| Message::failure(format!("FAIL: {leak}"))),
     );
-    messages.extend(notes.iter().map(Message::note));
+    messages.extend(notes.iter().map(Message::warning));
     output::summarize(out, leaks.is_empty(), messages)?;
     Ok(code)
 }

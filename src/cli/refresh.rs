@@ -9,7 +9,7 @@ use anyhow::ensure;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::apply_and_clear::{ApplyArgs, delay_range, note_ignored, notes};
+use super::apply_and_clear::{ApplyArgs, delay_range, notes};
 use super::exit_codes::yes_or_no;
 use super::output_formatting::to_json;
 use longhaul_console::output;
@@ -102,7 +102,6 @@ fn refresh(args: &ApplyArgs) -> anyhow::Result<Refresh> {
             .and_then(|cluster| cluster.declaration())
     {
         let outcome = declaration.refresh_declared(&delays, stay)?;
-        note_ignored(&delays.table, None);
         return Ok(Refresh {
             outcome,
             source: delays.place,
@@ -115,7 +114,6 @@ fn refresh(args: &ApplyArgs) -> anyhow::Result<Refresh> {
         .connect_for(&*selection, ConnectPurpose::Refresh)?;
     let intended = testbed.fit_with_spares(delays.table.clone(), &delays.place)?;
     let outcome = testbed.refresh(&delays, &intended, stay)?;
-    note_ignored(&delays.table, Some(&testbed));
     Ok(Refresh {
         outcome,
         source: format!("{}, {}", delays.place, delay_range(intended.matrix())),

@@ -173,8 +173,7 @@ impl SetArgs {
         };
         let intended = IntendedNetwork::load(file, ReadOptions::default(), read_bytes)?;
         let name = file.display().to_string();
-        let ordered = testbed.fit(intended, &name)?;
-        Ok(ordered.regions().clone())
+        Ok(testbed.regions_in(intended, &name)?)
     }
 }
 
@@ -222,7 +221,7 @@ fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         ..
     } = outcome;
     if is_unshared && args.link.is_some() && args.options.has("rate") {
-        output::eprint([Message::note(
+        output::eprint([Message::warning(
             "this testbed does not share link bandwidth; each path over the link gets the full rate",
         )]);
     }

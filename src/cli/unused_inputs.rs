@@ -1,6 +1,6 @@
-//! Warnings about options and fields that have no effect.
+//! Options and fields that have no effect.
 //!
-//! Such an input is accepted if a release accepted it and the result is correct without it.
+//! Such an input gets a warning if the result is correct without it, and is refused otherwise.
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
@@ -15,6 +15,25 @@ struct Dependency {
     options: &'static [&'static str],
     /// The warning names the first.
     needs: &'static [&'static str],
+}
+
+/// The options of [`DEPENDENCIES`] that would have changed the network or the load.
+const ESSENTIAL: &[&str] = &[
+    "from-creation",
+    "host-region",
+    "local-delay",
+    "map",
+    "mix",
+    "no-protect",
+    "seed",
+];
+
+/// A given option that lacks the option on which it depends.
+#[derive(Debug, thiserror::Error)]
+#[error("--{option} has no effect without --{needed}")]
+struct UnusedOption {
+    option: &'static str,
+    needed: &'static str,
 }
 
 const TESTBED_COMMANDS: &[&str] = &[
@@ -103,14 +122,20 @@ pub(super) fn warn(message: &str) {
     output::eprint([Message::warning(OneLine(message))]);
 }
 
-/// Warns about each given option that lacks the option on which it depends.
-pub(super) fn warn_about_options(root: &Command, matches: &ArgMatches) {
-    for message in option_warnings(root, matches) {
-        warn(&message);
+/// Refuses, or warns about, each given option that lacks the option on which it depends.
+pub(super) fn check_options(root: &Command, matches: &ArgMatches) -> anyhow::Result<()> {
+    for unused in unused_options(root, matches) {
+        anyhow::ensure!(
+            !ESSENTIAL.contains(&unused.option),
+            "{unused}; remove --{}",
+            unused.option
+        );
+        warn(&unused.to_string());
     }
+    Ok(())
 }
 
-fn option_warnings(mut command: &Command, mut matches: &ArgMatches) -> Vec<String> {
+fn unused_options(mut command: &Command, mut matches: &ArgMatches) -> Vec<UnusedOption> {
     let mut names = Vec::new();
     while let Some((name, inner)) = matches.subcommand()
         && let Some(subcommand) = command.find_subcommand(name)
@@ -125,7 +150,7 @@ fn option_warnings(mut command: &Command, mut matches: &ArgMatches) -> Vec<Strin
         .filter(|arg| matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine))
         .filter_map(Arg::get_long)
         .collect();
-    let mut warnings = Vec::new();
+    let mut unused = Vec::new();
     for dependency in DEPENDENCIES {
         let is_met = dependency.needs.iter().any(|name| given.contains(name));
         if is_met || !dependency.commands.contains(&path.as_str()) {
@@ -134,11 +159,11 @@ fn option_warnings(mut command: &Command, mut matches: &ArgMatches) -> Vec<Strin
         let needed = dependency.needs[0];
         for option in dependency.options {
             if given.contains(option) {
-                warnings.push(format!("--{option} has no effect without --{needed}"));
+                unused.push(UnusedOption { option, needed });
             }
         }
     }
-    warnings
+    unused
 }
 
 #[cfg(test)]
@@ -152,7 +177,25 @@ mod tests {
     fn warnings(line: &str) -> Vec<String> {
         let words = std::iter::once("longhaul").chain(line.split(' '));
         let matches = Cli::command().try_get_matches_from(words).unwrap();
-        option_warnings(&Cli::command(), &matches)
+        let unused = unused_options(&Cli::command(), &matches);
+        unused.iter().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn only_options_that_change_the_result_are_refused() {
+        for (line, is_refused) in [
+            ("status --hosts edge.yaml --host-region eu", true),
+            (
+                "load http://127.0.0.1:8080/ --service shop --mix buy=1",
+                true,
+            ),
+            ("status --compose compose.yaml --push", false),
+        ] {
+            let words = std::iter::once("longhaul").chain(line.split(' '));
+            let matches = Cli::command().try_get_matches_from(words).unwrap();
+            let checked = check_options(&Cli::command(), &matches);
+            assert_eq!(checked.is_err(), is_refused, "{line}");
+        }
     }
 
     #[test]
@@ -172,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn waived_requirements_get_a_warning() {
+    fn waived_requirements_are_found() {
         for (line, expected) in [
             (
                 "load http://127.0.0.1:8080/ --service shop --mix buy=1",

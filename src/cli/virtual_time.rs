@@ -137,7 +137,7 @@ impl VirtualTimeArgs {
             finished => finished?,
         };
         for caveat in &finished.caveats {
-            output::eprint([Message::note(caveat)]);
+            output::eprint([Message::warning(caveat)]);
         }
         Ok(Ok(finished))
     }

@@ -212,6 +212,8 @@ fn rejects_bad_gml() {
         ("10 ms", "fast", "net.gml:6: `fast` … not a one-way delay"),
         ("\"10 ms\"", "10.5",
          "net.gml:6: latency `10.5` has no unit … write … `matrix convert --latency-unit ms`"),
+        ("target 1", "target 1 bandwidth 100",
+         "net.gml: `bandwidth` is 100 … one rate with its unit … `matrix convert --ignore-unsupported`"),
         ("target 1", "target 1 jitter 0.01",
          "net.gml:4: `jitter` is 0.01 … set it to 0, or drop it with `matrix convert --ignore-unsupported`"),
     ]);

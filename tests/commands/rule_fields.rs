@@ -106,6 +106,7 @@ fn contradictory_fields_are_rejected() {
             "`0.5` is not a burst length",
         ),
         ("mtu: 100", "`100` is not an MTU"),
+        ("paths: [{from: '*'}, {loss: 1%}]", "this rule sets nothing"),
     ] {
         let message = with_rules(rules).unwrap_err();
         assert!(message.contains(expected), "{rules}: {message}");

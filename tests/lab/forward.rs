@@ -51,7 +51,10 @@ fn forwards_port_to_node() {
             .local_addr()
             .unwrap()
             .port();
-        let (_forward, message) = start(&user, &["lab", "forward", &format!("{port}:n2:80")]);
+        let ports = format!("{port}:n2:80");
+        let refused = user.fail(&["lab", "forward", &ports], 2);
+        assert!(refused.contains("--client is missing"), "{refused}");
+        let (_forward, message) = start(&user, &["lab", "forward", "--client=none", &ports]);
         assert_eq!(
             message,
             format!("forwarding 127.0.0.1:{port} to port 80 of n2\n")
@@ -65,7 +68,7 @@ fn forwards_port_to_node() {
             "as {}: {answer}",
             user.name()
         );
-        let taken = user.fail(&["lab", "forward", &format!("{port}:n1:80")], 2);
+        let taken = user.fail(&["lab", "forward", "--client=n1", &ports], 2);
         assert!(taken.contains("choose another port"), "{taken}");
         user.succeed(&["lab", "down"]);
     }
@@ -110,7 +113,7 @@ fn exec_passes_signals_on_unchanged() {
 fn exec_works_inside_node() {
     for user in User::all() {
         user.write("net.csv", TWO_NODES);
-        let line = "lab run net.csv -- ./longhaul lab exec a -- ./longhaul lab exec b -- uname -n";
+        let line = "lab run net.csv --require-traffic=no -- ./longhaul lab exec a -- ./longhaul lab exec b -- uname -n";
         let mut command = user.command(&line.split(' ').collect::<Vec<_>>());
         // The default runtime folder is the harder case, as it depends on the user ID.
         let output = command.env_remove("LONGHAUL_RUNTIME_DIR").output().unwrap();

@@ -56,23 +56,15 @@ fn lab_of_listed_nodes_takes_changes_of_one_node() {
 }
 
 #[test]
-fn lab_warns_of_names_that_resolve_elsewhere() {
+fn lab_refuses_names_that_resolve_elsewhere() {
     skip_without_namespaces!();
     let user = User::all().remove(0);
-    user.write(
-        "net.csv",
-        ",DB,db,localhost\nDB,0,1,1\ndb,1,0,1\nlocalhost,1,1,0\n",
-    );
-
-    let output = user.run(&["lab", "up", "net.csv", "--detach", "--quiet"]);
-    user.succeed(&["lab", "down"]);
-
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    for (node, is_warned) in [("DB", false), ("db", true), ("localhost", true)] {
-        assert_eq!(
-            text.contains(&format!("cannot reach node `{node}`")),
-            is_warned,
-            "{text}"
+    for node in ["db", "localhost"] {
+        user.write("net.csv", &format!(",DB,{node}\nDB,0,1\n{node},1,0\n"));
+        let error = user.fail(&["lab", "up", "net.csv", "--detach"], 2);
+        assert!(
+            error.contains(&format!("not reach node `{node}`")),
+            "{error}"
         );
     }
 }

@@ -66,14 +66,22 @@ fn settings_that_cannot_be_applied_are_named() {
     );
     write_network(&user, "sendBuffer: 1MB");
     user.succeed(&["lab", "up", "net.yaml", "--detach"]);
-    for (size, is_noted) in [("1MB", false), ("2MB", true)] {
-        write_network(&user, &format!("sendBuffer: {size}"));
-        let printed = describe(&user.run(&["apply", "net.yaml"]));
-        assert_eq!(
-            printed.contains("only applies when a lab starts"),
-            is_noted,
-            "{printed}"
-        );
+    user.succeed(&["apply", "net.yaml"]);
+    user.write("net.csv", ",a,b\na,0,5\nb,5,0\n");
+    for (field, expected) in [
+        ("tcp: {sendBuffer: 2MB}", "`tcp` differs from this lab"),
+        ("mtu: 1400", "`mtu` is 1400, but this lab started with 1500"),
+    ] {
+        let text = format!("apiVersion: longhaul/v1\nmatrix: net.csv\n{field}\n");
+        user.write("other.yaml", &text);
+        for command in [
+            &["apply"][..],
+            &["apply", "--refresh"],
+            &["replay", "--every=1s"],
+        ] {
+            let error = user.fail(&[command, &["other.yaml"]].concat(), 2);
+            assert!(error.contains(expected), "{command:?}: {error}");
+        }
     }
     user.succeed(&["lab", "down"]);
 }

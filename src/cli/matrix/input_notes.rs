@@ -18,3 +18,8 @@ pub(super) fn noted<T>(read: T, matrix: impl Fn(&T) -> &DelayMatrix) -> T {
 pub(in crate::cli) fn print_note(note: &str) {
     output::eprint([Message::note(OneLine(note))]);
 }
+
+/// Prints a warning to standard error.
+pub(in crate::cli) fn print_warning(warning: &str) {
+    output::eprint([Message::warning(OneLine(warning))]);
+}

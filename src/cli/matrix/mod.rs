@@ -14,7 +14,7 @@ mod show;
 mod stats;
 mod worksheet_option;
 
-pub(in crate::cli) use input_notes::print_note;
+pub(in crate::cli) use input_notes::{print_note, print_warning};
 pub(crate) use input_options::{MatrixSource, SplitRtt, example_matrix};
 pub(crate) use show::terminal_colour;
 

@@ -68,11 +68,10 @@ pub(super) fn apply(application: &Application, draft: &mut Draft) -> anyhow::Res
             None => {}
         }
     }
-    if !free.is_empty() {
-        print_note(&format!(
-            "these pinned services are placed freely, as --current gives them no node: {}",
-            free.join(", ")
-        ));
-    }
+    anyhow::ensure!(
+        free.is_empty() || draft.hosts.len() == 1,
+        "these services are pinned, but have no node: {}; give their nodes with --current",
+        free.join(", ")
+    );
     Ok(())
 }

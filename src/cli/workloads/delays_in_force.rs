@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::cli::matrix::print_note;
+use crate::cli::matrix::{print_note, print_warning};
 use longhaul_console::output;
 use longhaul_core::log::OrLog;
 use longhaul_core::message::{Message, Role};
@@ -73,7 +73,7 @@ pub(super) fn watch_for_change(kubectl: &Kubectl) -> impl Fn() -> bool {
             Ok(last) => last != first,
             // An error must not abandon a move or its rollback.
             Err(error) => {
-                print_note(&format!(
+                print_warning(&format!(
                     "cannot tell whether the delays have changed: {error}"
                 ));
                 false

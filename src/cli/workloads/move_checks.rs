@@ -8,7 +8,7 @@ use longhaul_rescheduler::recommend::{AssessmentError, MoveSafety};
 use longhaul_rescheduler::traffic::{TrafficGraph, observe};
 
 use super::move_command::{MoveArgs, MovePlan, WINDOW};
-use crate::cli::matrix::print_note;
+use crate::cli::matrix::{print_note, print_warning};
 
 impl MoveArgs {
     /// Checks each move. Also returns the reason if the moves are refused as a trade-off.
@@ -42,7 +42,7 @@ impl MoveArgs {
         let snapshot = match ClusterSnapshot::read(kubectl, &plan.namespace) {
             // The right to create a `PodMove` is enough for a plain move.
             Err(ApiError::Forbidden(_)) if is_plain => {
-                print_note(
+                print_warning(
                     "cannot show which data the move discards; that requires the role \
                      longhaul-observer",
                 );
@@ -66,7 +66,7 @@ impl MoveArgs {
         if let Ok(traffic) = &traffic
             && (self.workload.is_some() || self.recommendation.is_some())
         {
-            traffic.notes.iter().for_each(|note| print_note(note));
+            super::traffic::print_notes(&traffic);
         }
         let trade_off = self.assess(kubectl, plan, &snapshot, &traffic)?;
 
@@ -115,7 +115,7 @@ impl MoveArgs {
         if !safety.is_safe() {
             print_note(&safety.to_string());
             if self.probes.wants_verdict() && self.probes.queries().latency.is_none() {
-                print_note(
+                print_warning(
                     "without --latency-query, harm may go unseen, and the verdict is at best \
                      Inconclusive",
                 );

@@ -24,7 +24,7 @@ use super::place::PlacementAdvice;
 use super::{ObjectiveArgs, Options, TrafficSourceArgs};
 use crate::cli::exit_codes::yes_or_no;
 use crate::cli::json_option::JsonReportArgs;
-use crate::cli::matrix::{SplitRtt, print_note};
+use crate::cli::matrix::{SplitRtt, print_warning};
 use crate::cli::shared_args::read_text;
 use crate::cli::{output_formatting, place, shell_completion};
 use longhaul_core::formats;
@@ -392,7 +392,7 @@ impl MovePlan {
             if must_be_safe && error.is::<NotMeasured>() {
                 return Err(error);
             }
-            print_note(&format!(
+            print_warning(&format!(
                 "cannot tell whether an edge gets longer: {error:#}"
             ));
             Ok(None)

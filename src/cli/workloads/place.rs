@@ -311,7 +311,7 @@ impl PlacementAdvice {
         let ignored = options.goal.ignored();
         let (snapshot, mut traffic) = args.observe(kubectl, options.traffic, &ignored)?;
         let window_start = SystemTime::now().checked_sub(traffic.window);
-        traffic.notes.iter().for_each(|note| print_note(note));
+        super::traffic::print_notes(&traffic);
         let workloads = snapshot.workloads();
         if let Some(name) = pin.iter().find(|name| !workloads.contains_key(*name)) {
             return Err(RecommendError::NoWorkload(name.clone())).context("--pin");

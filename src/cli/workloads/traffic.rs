@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::{TrafficSourceArgs, traffic_plot};
 use crate::cli::exit_codes::yes_or_no;
 use crate::cli::json_option::JsonOutputArgs;
-use crate::cli::matrix::print_note;
+use crate::cli::matrix::{print_note, print_warning};
 use crate::cli::{output_formatting, overwrite_protection};
 use longhaul_core::formats;
 use longhaul_core::sanitize::OneLine;
@@ -48,9 +48,20 @@ pub(in crate::cli) struct TrafficArgs {
     json: JsonOutputArgs,
 }
 
+/// Prints the remarks on the data, as warnings if some traffic was missed.
+pub(super) fn print_notes(traffic: &TrafficGraph) {
+    for note in &traffic.notes {
+        if traffic.is_incomplete {
+            print_warning(note);
+        } else {
+            print_note(note);
+        }
+    }
+}
+
 pub(in crate::cli) fn run(args: &TrafficArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let (namespace, traffic, locations) = observe(&args.namespace)?;
-    traffic.notes.iter().for_each(|note| print_note(note));
+    print_notes(&traffic);
     let is_piped = args.output.as_deref().is_some_and(storage::is_output);
     if !output_formatting::json_instead(&args.json, out, formats::TRAFFIC, || {
         document(&namespace, &traffic, &locations)

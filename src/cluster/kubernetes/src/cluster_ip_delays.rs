@@ -131,7 +131,7 @@ pub(crate) fn route(
     partial
         .into_iter()
         .map(|name| {
-            Message::note(format!(
+            Message::warning(format!(
                 "the backends of service `{name}` have different delays, so some requests to \
                  its cluster IP (non-TCP, or matched by a separate rule) are not delayed, only \
                  their replies; use a headless service for those"

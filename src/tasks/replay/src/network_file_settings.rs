@@ -1,9 +1,7 @@
 //! The parts of a replay's network files that do not change over time.
 
-use longhaul_core::message::Message;
 use longhaul_netns::LabOptions;
 use longhaul_network::intended::IntendedNetwork;
-use longhaul_testbed::effective_tcp::{EffectiveTcpSettings, unapplied_tcp_note};
 
 /// The lab options and notes of all network files of a replay.
 #[derive(Default)]
@@ -35,12 +33,5 @@ impl NetworkFileSettings {
             options.tcp = options.tcp.or(&file.tcp);
         }
         options
-    }
-
-    /// Returns a note if the TCP settings of any file are not in force.
-    pub fn tcp_note(&self, in_force: Option<&EffectiveTcpSettings>) -> Option<Message> {
-        self.files
-            .iter()
-            .find_map(|file| unapplied_tcp_note(&file.tcp, in_force))
     }
 }

@@ -171,9 +171,6 @@ impl MeasuredReplay<'_> {
         if self.settings.lab_options().mtu.is_some() {
             coverage.ask_nodes(NetworkProperty::Mtu, nodes);
         }
-        if self.settings.tcp_note(self.tcp.as_ref()).is_some() {
-            coverage.ask_nodes(NetworkProperty::Tcp, nodes);
-        }
         coverage.unverified()
     }
 

@@ -6,6 +6,7 @@ use super::job_evidence::FaultNotice;
 use super::{Lab, find_running, folder, program_control};
 use longhaul_core::message::results;
 use longhaul_network::intended::LookupNode;
+use longhaul_network::intended::Mtu;
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::link_counters::SharedLinks;
 use longhaul_testbed::port::{
@@ -61,6 +62,7 @@ impl From<Lab> for ConnectedTestbed {
         let identity = lab.identity();
         let adapter = LabAdapter {
             name: name.clone(),
+            mtu: lab.info().mtu,
             lock: None,
         };
         let connector = Arc::new(move || Ok(Box::new(Lab::connect(&name)?) as Box<dyn Testbed>));
@@ -70,6 +72,7 @@ impl From<Lab> for ConnectedTestbed {
 
 struct LabAdapter {
     name: String,
+    mtu: Mtu,
     lock: Option<TestbedLock>,
 }
 
@@ -86,6 +89,10 @@ impl TestbedAdapter for LabAdapter {
             names_in_files: NamesInFiles::Own,
             advice_on_mismatch: None,
         }
+    }
+
+    fn mtu(&self) -> Option<Mtu> {
+        Some(self.mtu)
     }
 
     fn claim(
@@ -140,6 +147,10 @@ impl FaultWitness for LabAdapter {
 
     fn announce_step(&mut self, outage: Option<usize>) -> Result<(), TestbedError> {
         FaultNotice::Step { outage }.send(&mut Lab::connect(&self.name)?)
+    }
+
+    fn allow_idle(&mut self, first: usize) -> Result<(), TestbedError> {
+        Lab::connect(&self.name)?.allow_idle(first)
     }
 }
 

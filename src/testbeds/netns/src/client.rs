@@ -116,6 +116,7 @@ impl Lab {
                 holder: 0,
                 since: humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string(),
                 program: PeerVersion::own(),
+                mtu: options.mtu.unwrap_or_default(),
             },
             environment,
             lease_ms: lease()?,
@@ -248,7 +249,7 @@ impl Lab {
         self.exchange(LabRequest::Info).map(|_| ())
     }
 
-    pub(super) fn gaps(&mut self) -> Result<Vec<longhaul_testbed::port::DelayGap>, TestbedError> {
+    pub fn gaps(&mut self) -> Result<Vec<longhaul_testbed::port::DelayGap>, TestbedError> {
         match self.exchange(LabRequest::Gaps)? {
             LabResponse::Gaps(gaps) => Ok(gaps),
             other => Err(unexpected(other)),

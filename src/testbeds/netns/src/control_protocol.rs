@@ -101,6 +101,8 @@ pub struct LabInfo {
     pub since: String,
     /// The version of longhaul that runs the lab.
     pub program: PeerVersion,
+    #[serde(default)]
+    pub mtu: Mtu,
 }
 
 impl LabInfo {
@@ -164,9 +166,9 @@ pub struct LabOptions {
     /// True for the lab of `longhaul wrap`, whose first node reaches the outside through the
     /// second.
     pub is_wrapper: bool,
-    /// True if the lab collects the evidence by which a test is judged.
+    /// True if the lab counts the effects of faults, by which a test is judged.
     pub is_for_test: bool,
-    /// True to look for connections over Unix sockets, which `is_for_test` implies.
+    /// True if the lab of a test also looks for connections over Unix sockets.
     pub watches_sockets: bool,
 }
 

@@ -1,6 +1,5 @@
 //! The TCP settings that are in force on the nodes.
 
-use longhaul_core::message::Message;
 use longhaul_network::intended::{BufferSize, TcpSettings};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -48,22 +47,5 @@ impl fmt::Display for EffectiveTcpSettings {
             BufferSize::from_bytes(self.send_buffer),
             BufferSize::from_bytes(self.receive_buffer)
         )
-    }
-}
-
-/// Returns a note if nodes that were running already may lack the TCP settings of a file.
-pub fn unapplied_tcp_note(
-    wanted: &TcpSettings,
-    in_force: Option<&EffectiveTcpSettings>,
-) -> Option<Message> {
-    match in_force {
-        Some(state) if !state.satisfies(wanted) => Some(Message::note(format!(
-            "`tcp:` only applies when a lab starts, and was ignored; this lab started with {state}"
-        ))),
-        None if !wanted.is_empty() => Some(Message::note(
-            "`tcp:` only applies when a lab starts, and was ignored; use sysctl to change the TCP \
-     settings of these nodes",
-        )),
-        _ => None,
     }
 }

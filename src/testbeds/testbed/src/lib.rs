@@ -27,6 +27,7 @@ pub mod evidence;
 mod fake;
 pub mod file_digest;
 mod getent;
+pub mod lab_settings;
 mod large_packets;
 pub mod lateness;
 pub mod layout;

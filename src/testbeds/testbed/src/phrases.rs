@@ -36,7 +36,7 @@ pub fn first_items(items: impl IntoIterator<Item = String>) -> String {
 /// Returns a note on the paths between this number of hosts without an agent, if there are any.
 pub fn agentless_note(hosts: usize) -> Option<Message> {
     (hosts > 1).then(|| {
-        Message::note(format!(
+        Message::warning(format!(
             "{hosts} hosts have only an `address` and no agent, so the paths between them are \
              neither delayed nor measured"
         ))

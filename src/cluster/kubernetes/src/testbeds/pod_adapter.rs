@@ -86,7 +86,7 @@ impl PodTestbedAdapter {
         let mut network = intended.to_network();
         self.caveats.replace(Some(match self.selection.frontends() {
             Ok(services) => cluster_ip_delays::route(&mut network, &self.pods, &services),
-            Err(error) => vec![Message::note(format!(
+            Err(error) => vec![Message::warning(format!(
                 "requests to cluster IPs are not delayed, only their replies: {error}"
             ))],
         }));

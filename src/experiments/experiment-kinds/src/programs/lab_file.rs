@@ -53,6 +53,7 @@ impl LabPrograms {
         };
         let delays = vec![Delay::ZERO; nodes.len() * nodes.len()];
         let nodes = Topology {
+            refusal: None,
             name: "the lab".to_owned(),
             matrix: DelayMatrix::new(nodes.to_vec(), delays)
                 .map_err(|error| in_file((section.spot, error.into()).into()))?,

@@ -30,6 +30,8 @@ pub struct Topology {
     pub impaired: Option<IntendedNetwork>,
     /// Groups of nodes that events may name.
     pub regions: intended::Regions,
+    /// The reason for which a new plan may not use the topology's file.
+    pub refusal: Option<String>,
 }
 
 impl Topology {
@@ -73,11 +75,13 @@ pub(crate) fn topology(
     });
     let impairments = document.impairments.as_ref().or(as_matrix);
     check_source(document, impairments.is_some())?;
+    let mut refusal = None;
     let (mut intended, location) = match impairments {
-        Some(file) => (
-            impairment_file(document, &file.value, read)?,
-            Some(file.spot),
-        ),
+        Some(file) => {
+            let network;
+            (network, refusal) = impairment_file(document, &file.value, read)?;
+            (network, Some(file.spot))
+        }
         None => (
             with_profiles(
                 document,
@@ -106,6 +110,7 @@ pub(crate) fn topology(
         name,
         matrix,
         regions,
+        refusal,
         impaired: (intended.beyond_delay().is_some()
             || intended.has_whole_segments()
             || intended.mtu().is_some()

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
 
+use super::error::GraphProblem;
 use crate::csv::delay_cell::excerpt;
 use crate::interpretation_notes::first_few;
 use crate::path_value_table::Quantity;
@@ -40,6 +41,8 @@ pub(crate) struct BandwidthParser {
     /// The role and unit of each key. Cached because large files repeat a few keys.
     keys: HashMap<String, Option<(BandwidthKey, Option<DeclaredUnit>)>>,
     unread: BTreeSet<String>,
+    /// The first key and value that would limit a rate, but cannot be read.
+    invalid: Option<(String, String)>,
 }
 
 impl BandwidthParser {
@@ -82,12 +85,25 @@ impl BandwidthParser {
                 (Some(index), Some(rate)) if rates[index].is_none_or(|first| first == rate) => {
                     rates[index] = Some(rate);
                 }
-                _ => {
+                (position, _) => {
+                    // Tools write 0 for a link without a limit.
+                    if position.is_some() && text.contains(|c| ('1'..='9').contains(&c)) {
+                        self.invalid
+                            .get_or_insert_with(|| (excerpt(key), excerpt(&text)));
+                    }
                     self.unread.insert(excerpt(key));
                 }
             }
         }
         rates
+    }
+
+    /// Fails if a rate of the graph would be missing from the network.
+    pub(super) fn check(&mut self) -> Result<(), GraphProblem> {
+        match self.invalid.take() {
+            Some((key, value)) => Err(GraphProblem::Bandwidth { key, value }),
+            None => Ok(()),
+        }
     }
 
     pub(super) fn note(&self) -> Option<String> {

@@ -77,6 +77,11 @@ pub(crate) enum GraphProblem {
         "`{key}` is {value}, which is not a share of packets; write it with its unit, as in \"0.5%\""
     )]
     Loss { key: String, value: String },
+    #[error(
+        "`{key}` is {value}, which cannot be used as a rate; give one rate with its unit, as in \
+         \"10 Mbit\", or keep only the delays with `matrix convert --ignore-unsupported`"
+    )]
+    Bandwidth { key: String, value: String },
     #[error("there is no route from `{from}` to `{to}`; add edges that connect them")]
     NoWay { from: NodeName, to: NodeName },
     #[error("invalid value `{value}` for `{key}`; write 1 for true or 0 for false")]

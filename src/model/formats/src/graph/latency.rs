@@ -194,6 +194,10 @@ impl LatencyParser {
         }
     }
 
+    pub(super) const fn ignores_unsupported(&self) -> bool {
+        self.options.ignore_unsupported
+    }
+
     pub(crate) fn unused(&self) -> &BTreeSet<String> {
         &self.unused
     }

@@ -139,6 +139,10 @@ fn build(
     if graph.direct && latencies.splits() {
         return Err((0, GraphProblem::OneWay.into()));
     }
+    if scope == ImportScope::All && !latencies.ignores_unsupported() {
+        let checked = graph.bandwidths.check();
+        checked.map_err(|problem| (0, problem.into()))?;
+    }
     let list = std::mem::take(&mut graph.edges);
     let (names, indices) = names(&graph.vertices)?;
     let edges = ResolvedEdges::read(list, &graph, &indices)?;

@@ -87,12 +87,27 @@ fn paths_of_a_complete_graph_have_the_rate_of_their_edge() {
 }
 
 #[test]
+fn unusable_rates_are_refused() {
+    for (text, key) in [
+        (GML.replace("\"8 Mbit\"", "8"), "`bandwidth` is 8"),
+        (
+            GML.replace("mbps 2", "mbps 2 rate_mbps 1"),
+            "`rate_mbps` is 1",
+        ),
+    ] {
+        let error = import("f", text.as_bytes(), ReadOptions::default()).unwrap_err();
+        assert!(error.to_string().contains(key), "{error}");
+    }
+}
+
+#[test]
 fn unread_quantities_are_named() {
     for (text, key) in [
-        (GML.replace("\"8 Mbit\"", "8").as_str(), "bandwidth"),
-        (&GML.replace("5 Mbit", "0 Mbit"), "host_bandwidth_up"),
+        (
+            GML.replace("5 Mbit", "0 Mbit").as_str(),
+            "host_bandwidth_up",
+        ),
         (&GML.replace("host_bandwidth_up", "bandwidth"), "bandwidth"),
-        (&GML.replace("mbps 2", "mbps 2 rate_mbps 1"), "rate_mbps"),
         (&GML.replace("graph [", "graph [ bw 5"), "bw"),
         (
             &NODE_LINK.replace("\"bw\"", "\"queue\": 5, \"bw\""),

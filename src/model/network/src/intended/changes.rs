@@ -174,6 +174,9 @@ pub struct NetworkChanges {
     pub removed: Vec<ChangedSetting>,
     pub replaced: Vec<ChangedSetting>,
     pub added: Vec<ChangedSetting>,
+    /// True if a partition, a rejection or a manual override is among the removed settings.
+    #[serde(skip)]
+    removes_rules: bool,
 }
 
 /// The owner of a setting.
@@ -237,6 +240,9 @@ impl NetworkChanges {
             "manual override",
             states.map(|state| keys(&state.overrides)),
         );
+        changes.removes_rules = !before.partitions.is_subset(&after.partitions)
+            || !before.rejections.is_subset(&after.rejections)
+            || !before.overrides.is_subset(&after.overrides);
         changes
     }
 
@@ -356,19 +362,25 @@ impl NetworkChanges {
         })
     }
 
-    /// Returns notes on what a command removes, and on what it replaces besides delays.
+    /// Returns notes on what a command removes, and on what it replaces besides delays. The end of
+    /// a rule is a warning, as someone else may rely on it.
     pub fn notes(&self, is_dry_run: bool) -> Vec<Message> {
-        let verbs = if is_dry_run {
-            ["would remove", "would replace"]
+        let (removes, replaces) = if is_dry_run {
+            ("would remove", "would replace")
         } else {
-            ["removes", "replaces"]
+            ("removes", "replaces")
         };
         let mut others = self.clone();
         others.replaced.retain(|setting| setting.what != DELAY);
-        let lists = verbs.into_iter().zip(others.lists());
-        lists
-            .filter_map(|(verb, list)| Some(Message::note(format!("this {verb} {}", list?))))
-            .collect()
+        let [removed, replaced, _] = others.lists();
+        let label = if self.removes_rules {
+            Message::warning
+        } else {
+            Message::note
+        };
+        let removed = removed.map(|list| label(format!("this {removes} {list}")));
+        let replaced = replaced.map(|list| Message::note(format!("this {replaces} {list}")));
+        removed.into_iter().chain(replaced).collect()
     }
 }
 

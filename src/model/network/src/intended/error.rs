@@ -92,6 +92,8 @@ pub enum ImpairmentFileErrorKind {
         "`service` has no effect on its own; add an impairment, such as `loss: 1%`, or remove it"
     )]
     ServiceAlone,
+    #[error("this rule sets nothing; put `-` only before the first field of a rule, or remove it")]
+    EmptyRule,
     #[error("there is no region called `{0}`; define it under `regions`")]
     UnknownRegion(String),
     #[error("`{0}` is already the name of a node; rename the region")]

@@ -11,6 +11,7 @@ use super::impairment_grids::{ImpairmentGrid, ImpairmentGrids, ImportedQuantitie
 use super::impairment_resolver::{ExpandedRegionMatrix, ImpairmentResolver};
 use super::node_resolver::NodeResolver;
 use super::region_delay_files::between_members;
+use super::rule_fields::Rule;
 use super::shared_links::topology_of;
 use super::{ImpairmentTableFiles, IntendedNetwork};
 use crate::timeline::{TraceInput, TraceOptions};
@@ -247,6 +248,12 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
         let resolver =
             ImpairmentResolver::new(name, document, matrix, grids, &distributions, expanded)?;
         let (delays, paths, provenances) = resolver.paths()?;
+        if let Some(location) = document.paths.iter().find_map(Rule::location_if_empty)
+            && !self.options.ignore_unsupported
+        {
+            let problem = ImpairmentFileErrorKind::EmptyRule;
+            return Err(NetworkLoadError::new(name, location, problem));
+        }
         let networks = resolver.networks();
         let mut effective = DelayMatrix::new(matrix.names().to_vec(), delays)
             .map_err(|error| NetworkLoadError::new(name, YamlLocation::File, error.into()))?;
@@ -257,11 +264,6 @@ impl<R: Fn(&Path) -> Result<Vec<u8>, ReadError>> NetworkFileLoader<R> {
             side_notes(grids.rate.as_ref()),
             grids.imported.overridden(&document.defaults),
             grids.overridden(&document.paths),
-            document
-                .paths
-                .iter()
-                .filter_map(super::rule_fields::Rule::note_if_empty)
-                .collect(),
         ];
         for note in notes.concat() {
             effective.remark(note);

@@ -17,6 +17,12 @@ pub struct Mtu(u32);
 #[error("`{0}` is not an MTU; write a number of bytes from {min} to {max}", min = BYTES.start(), max = BYTES.end())]
 pub struct InvalidMtu(String);
 
+impl Default for Mtu {
+    fn default() -> Self {
+        Self(1_500)
+    }
+}
+
 impl Mtu {
     pub const fn bytes(self) -> u32 {
         self.0

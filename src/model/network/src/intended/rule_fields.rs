@@ -176,6 +176,18 @@ rule_fields! {
          access links of FROM.";
 }
 
+impl Rule {
+    /// Returns the location of a rule that selects paths, but sets nothing. After a stray `-`, its
+    /// fields would apply to all paths.
+    pub(super) fn location_if_empty(&self) -> Option<YamlLocation> {
+        let end = self.from.as_ref().or(self.to.as_ref()).map(|end| end.spot);
+        let location = end.or(self.between.as_ref().map(|ends| ends.spot))?;
+        let is_empty =
+            self.fields().next().is_none() && self.except.is_empty() && self.service.is_none();
+        is_empty.then_some(location)
+    }
+}
+
 impl<'de> Deserialize<'de> for Rule {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         // This is the inherent function that `remote = "Self"` derives.

@@ -13,19 +13,6 @@ use longhaul_shaping::{CorrelatedProbability, Protocol, ProtocolPorts};
 type PathsByCorrelation =
     BTreeMap<(&'static str, CorrelatedProbability), Vec<(NodeIndex, NodeIndex)>>;
 
-impl super::rule_fields::Rule {
-    /// Returns a note if a rule of a file selects paths, but sets nothing.
-    pub(super) fn note_if_empty(&self) -> Option<String> {
-        let end = self.from.as_ref().or(self.to.as_ref()).map(|end| end.spot);
-        let (line, _) = end
-            .or(self.between.as_ref().map(|ends| ends.spot))?
-            .position();
-        (self.fields().next().is_none() && self.except.is_empty() && self.service.is_none()).then(|| {
-            format!("the rule in line {line} sets nothing; put `-` only before the first field of each rule")
-        })
-    }
-}
-
 impl IntendedNetwork {
     /// Returns a note for each setting that has no effect, or another one than it suggests.
     pub fn notes(&self) -> Vec<String> {

@@ -15,7 +15,7 @@ use crate::{Testbed, TestbedError};
 use longhaul_agent::protocol::ReplayRequest;
 use longhaul_core::message::Message;
 use longhaul_core::topology::{Node, NodeName};
-use longhaul_network::intended::{IntendedNetwork, NameScope, Regions, RuleChange, Rules};
+use longhaul_network::intended::{IntendedNetwork, Mtu, NameScope, Regions, RuleChange, Rules};
 use longhaul_shaping::Row;
 
 /// The operations on a connected testbed that differ between kinds of testbeds.
@@ -23,6 +23,11 @@ use longhaul_shaping::Row;
 /// The defaults suit a fixed set of nodes whose agents keep the delays and rules.
 pub trait TestbedAdapter: Send {
     fn facts(&self) -> TestbedFacts;
+
+    /// Returns the MTU of the nodes, if the testbed controls it.
+    fn mtu(&self) -> Option<Mtu> {
+        None
+    }
 
     /// Converts a delay table between regions or services into a table between the nodes.
     fn fit(&self, table: IntendedNetwork, _source: &str) -> Result<IntendedNetwork, TestbedError> {
@@ -213,4 +218,7 @@ pub trait FaultWitness {
 
     /// Declares the next delays a step of a timeline, whose latest outage began at step `outage`.
     fn announce_step(&mut self, outage: Option<usize>) -> Result<(), TestbedError>;
+
+    /// Lets the faults from the index `first` to the latest affect nothing.
+    fn allow_idle(&mut self, first: usize) -> Result<(), TestbedError>;
 }

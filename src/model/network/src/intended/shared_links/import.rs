@@ -125,6 +125,11 @@ fn hops(graph: &LinkGraph) -> Vec<Arc<Hop>> {
 }
 
 impl ImportedLinks {
+    /// Returns `true` if paths are to share a link that they can overload.
+    pub(super) fn is_contended(&self) -> bool {
+        !self.is_unshared && self.remark.is_some()
+    }
+
     pub(super) fn note(&self) -> Option<String> {
         let place = if self.is_unshared {
             ""

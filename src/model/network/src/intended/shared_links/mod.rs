@@ -91,6 +91,16 @@ impl IntendedNetwork {
         self.topology.as_deref().is_some_and(Topology::is_shared)
     }
 
+    /// Returns `true` if paths compete for the rates of links, which only a lab can emulate.
+    pub fn needs_shared_links(&self) -> bool {
+        match &self.imported {
+            Some(imported) => imported.is_contended(),
+            None => {
+                self.shares_links() && self.topology.as_deref().is_some_and(Topology::has_rates)
+            }
+        }
+    }
+
     /// Replaces the links. The caller ensures that the paths agree with them.
     #[must_use]
     pub fn with_topology(self, topology: Option<Arc<Topology>>) -> Self {

@@ -2,14 +2,39 @@
 
 use super::ConnectedTestbed;
 use crate::TestbedError;
+use crate::lab_settings::LabSettings;
 use crate::port::node_matching::{in_order, mismatch, without_spare_nodes};
 use longhaul_core::topology::NodeName;
-use longhaul_network::intended::IntendedNetwork;
+use longhaul_network::intended::{IntendedNetwork, Regions};
 
 impl ConnectedTestbed {
     /// Converts a delay table between regions or services into a table between the nodes, in any
-    /// order.
+    /// order. Fails if the testbed lacks a setting of the file.
     pub fn spread(
+        &self,
+        table: IntendedNetwork,
+        source: &str,
+    ) -> Result<IntendedNetwork, TestbedError> {
+        let settings = LabSettings {
+            mtu: self.adapter.mtu(),
+            tcp: self.facts.tcp.clone(),
+            shares_links: self.shared_links().is_some(),
+        };
+        settings.check(&table, source)?;
+        self.expand(table, source)
+    }
+
+    /// Returns the regions that a file gives to the testbed's nodes, whatever else it sets.
+    pub fn regions_in(
+        &self,
+        table: IntendedNetwork,
+        source: &str,
+    ) -> Result<Regions, TestbedError> {
+        let ordered = self.arrange(self.expand(table, source)?, source)?;
+        Ok(ordered.regions().clone())
+    }
+
+    fn expand(
         &self,
         table: IntendedNetwork,
         source: &str,

@@ -69,7 +69,7 @@ impl ConnectedTestbed {
 
         RealDelays::forget(self);
         let others = self.unnamed_members()?.map(|names| {
-            Message::note(format!(
+            Message::warning(format!(
                 "further members may still hold delays or rules: {names}"
             ))
         });
