@@ -163,7 +163,7 @@ fn quiet_success_prints_only_data_and_warnings() {
         "doctor",
         "matrix check net.yaml",
         "plan check plan.yaml",
-        "run plan.yaml --repetitions 1 --output one",
+        "run plan.yaml --repetitions 3 --output one",
         "report one",
         "verify far.csv WIDE",
         "lab up far.csv -d",

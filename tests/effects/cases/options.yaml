@@ -185,7 +185,6 @@ subjects:
     samples: ["MATRIX=a,b --delay=7ms", "MATRIX=a,b --rtt=7ms"]
     exempt:
       --virtual: needs a kernel for virtual time; see tests/lab
-      --require-traffic --tolerance: judge the traffic of a test; see tests/lab/void_jobs.rs
       --line: changes how the temporary lab is built, not what it does
       --backend --node-backend: depend on the kernel; see tests/lab
       --example --rate --unshared: take seconds; see tests/lab

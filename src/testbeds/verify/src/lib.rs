@@ -2,6 +2,7 @@
 //!
 //! This crate uses only the interface of testbeds, and knows no adapter.
 
+mod applied_network;
 mod delay_measurement;
 #[cfg(test)]
 mod fixtures;
@@ -23,13 +24,12 @@ mod verify_steps;
 
 use std::time::Duration;
 
+pub use applied_network::{applied_matrix, expectation};
 pub use delay_measurement::{Measurement, MeasurementOutcome, VerificationInput, pace};
 pub use large_packets::check_large;
 pub use link_rates::{check_rates, rates_take};
 pub use links::check_links;
-pub use live_measurement::{
-    LiveMeasurement, LiveSettings, applied_matrix, expectation, lacks_delays, measure_in_force,
-};
+pub use live_measurement::{LiveMeasurement, LiveSettings, lacks_delays, measure_in_force};
 pub use measurement_batches::{MeasurementListener, in_turns};
 pub use pacing::steady_interval;
 pub use probe_interval::default_probes;
