@@ -54,13 +54,14 @@ nftables table to the host, which are removed with the lab.")]
     #[command(after_help = "\
 Examples:
   longhaul lab run net.csv -- longhaul lab exec paris -- ping -c 3 tokyo
-  longhaul lab run --virtual net.csv -- longhaul lab exec paris -- ping -c 600 tokyo
+  longhaul lab run --virtual net.csv -- longhaul measure
 
 The command runs outside the nodes. It can use `longhaul lab exec`, `set` and the other commands,
 which find the lab through $LONGHAUL_LAB. Files that it writes to the directory $LONGHAUL_RESULTS
 are kept. With --virtual, the same seed gives the same run, and the files on this machine are not
 modified.
-Exit code: the command's own; 124 if --timeout expired.")]
+Exit code: the command's own; 124 if --timeout expired; 2 if it passed although delays were missing
+or late, a server crashed, or the delays or a fault met no traffic.")]
     Run(Box<super::lab_run::RunArgs>),
     /// Run a program on a node
     #[command(after_help = "\

@@ -19,7 +19,8 @@ pub(super) enum ProgramControlCommand {
     /// Kill a program from the lab file, to simulate a crash
     #[command(after_help = "\
 Examples:
-  longhaul lab run lab.yaml --require-traffic=no -- longhaul lab kill web --on paris
+  longhaul lab up lab.yaml --detach
+  longhaul lab kill web --on paris
 
 Sends SIGKILL to all processes of the program, and waits until they have exited. The program's files
 are kept.")]
@@ -27,7 +28,8 @@ are kept.")]
     /// Shut down a program from the lab file gracefully
     #[command(after_help = "\
 Examples:
-  longhaul lab run lab.yaml --require-traffic=no -- longhaul lab stop web --on paris
+  longhaul lab up lab.yaml --detach
+  longhaul lab stop web --on paris
 
 Sends SIGTERM to all processes of the program, and waits up to 30 s until they
 have exited. To stop the whole lab, use `longhaul lab down`.")]
@@ -35,19 +37,22 @@ have exited. To stop the whole lab, use `longhaul lab down`.")]
     /// Suspend a program from the lab file
     #[command(after_help = "\
 Examples:
-  longhaul lab run lab.yaml --require-traffic=no -- longhaul lab pause web
+  longhaul lab up lab.yaml --detach
+  longhaul lab pause web
 
 Returns when all processes of the program are suspended. Its connections stay open.")]
     Pause(ProgramControlArgs),
     /// Resume a paused program
     #[command(after_help = "\
 Examples:
-  longhaul lab run lab.yaml --require-traffic=no -- longhaul lab resume web")]
+  longhaul lab up lab.yaml --detach
+  longhaul lab resume web")]
     Resume(ProgramControlArgs),
     /// Restart a program from the lab file
     #[command(after_help = "\
 Examples:
-  longhaul lab run lab.yaml --require-traffic=no -- longhaul lab restart web --on paris
+  longhaul lab up lab.yaml --detach
+  longhaul lab restart web --on paris
 
 Kills the program if it is running, starts it again with its existing files, and waits until it is
 ready.")]

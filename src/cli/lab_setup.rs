@@ -1,7 +1,5 @@
 //! Set-up that the `lab` subcommands share: the options of a new lab, and its start.
 
-use std::collections::BTreeSet;
-
 use clap::Args;
 
 use super::lab_programs;
@@ -10,9 +8,8 @@ use longhaul_agent::awake;
 use longhaul_agent::entry_points::lab_environment;
 use longhaul_console::output;
 use longhaul_core::message::{Message, Role};
-use longhaul_core::topology::NodeName;
-use longhaul_core::topology::lookup::host_names;
 use longhaul_experiment_kinds::programs::lab_supervisor::ProgramFileLifetime;
+use longhaul_netns::addressing::check_host_names;
 use longhaul_netns::{HostNetworkAccess, Lab, LabOptions};
 use longhaul_network::intended::{IntendedNetwork, Mtu, NameScope};
 use longhaul_testbed::{Testbed, backends_in_words};
@@ -54,27 +51,6 @@ impl LabSetupArgs {
     }
 }
 
-/// Fails if a node's name resolves to another node, or to the loopback address.
-fn check_names(nodes: &[NodeName]) -> anyhow::Result<()> {
-    let all = host_names(nodes);
-    let taken: BTreeSet<String> = all
-        .iter()
-        .flatten()
-        .map(|name| name.to_lowercase())
-        .collect();
-
-    for (node, own) in nodes.iter().zip(&all) {
-        let name = node.as_str().to_lowercase();
-        let is_own = own.iter().any(|own| own.eq_ignore_ascii_case(&name));
-        anyhow::ensure!(
-            is_own || (name != "localhost" && !taken.contains(&name)),
-            "programs could not reach node `{node}` by that name, which resolves to another \
-             address; rename the node"
-        );
-    }
-    Ok(())
-}
-
 /// Starts a lab, including its delays, its route to external networks and its programs. Returns the
 /// lab, a description of its backends, and notes for the user. The lab of a job collects evidence.
 pub(super) fn bring_up(
@@ -85,7 +61,7 @@ pub(super) fn bring_up(
     is_job: bool,
 ) -> anyhow::Result<(Lab, String, Vec<Message>)> {
     let matrix = intended.matrix();
-    check_names(matrix.names())?;
+    check_host_names(matrix.names())?;
     let is_for_test = matches!(files, ProgramFileLifetime::Temporary);
     let nesting = longhaul_netns::check_nesting(is_for_test)?;
     let programs = lab_programs::from_input(&args.matrix, matrix.names())?;

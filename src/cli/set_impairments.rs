@@ -182,6 +182,20 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
     set(args, out).map_err(|error| with_port_hint(error, args.from.as_deref()))
 }
 
+/// Refuses a link's first rate where each path would get all of it. Links that have rates there
+/// were applied with `--unshared`.
+fn check_link_sharing(testbed: &mut ConnectedTestbed) -> anyhow::Result<()> {
+    let statuses = testbed.testbed().statuses()?;
+    let mut rows = statuses.iter().flatten().map(|status| &status.row);
+    let links = rows.find_map(|row| row.as_applied().topology.as_deref());
+    ensure!(
+        links.is_none_or(|links| links.is_shared() || links.has_rates()),
+        "paths share the rates of links only in labs; to give each path the full rate, give the \
+         link a rate in its file, and apply that with --unshared"
+    );
+    Ok(())
+}
+
 fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let changes = match args.tag {
         None => args.changes()?,
@@ -200,6 +214,9 @@ fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     if !args.clear {
         args.selectors.check_bypass(&testbed)?;
     }
+    if args.link.is_some() && args.options.has("rate") {
+        check_link_sharing(&mut testbed)?;
+    }
     let regions = args.regions(&testbed)?;
     let command = (!args.clear).then_some("set");
     let (outcome, end) =
@@ -207,9 +224,6 @@ fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
             .change(&args.target, &mut testbed, changes, &regions, command)?;
     let changes = outcome.changes(testbed.scope());
     let set_links = outcome.topologies().map_or_default(LinkOverride::between);
-    let is_unshared = outcome
-        .topologies()
-        .is_some_and(|[_, now]| !now.is_shared());
     note_missing_effects(args, &outcome);
     let RuleEditOutcome {
         nodes,
@@ -220,11 +234,6 @@ fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         notes,
         ..
     } = outcome;
-    if is_unshared && args.link.is_some() && args.options.has("rate") {
-        output::eprint([Message::warning(
-            "this testbed does not share link bandwidth; each path over the link gets the full rate",
-        )]);
-    }
     output::eprint(change_notes(&mut testbed, &notes));
     output::eprint(backend_note.map(Message::note));
     let limits = if args.options.has("rate") {

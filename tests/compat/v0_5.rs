@@ -61,15 +61,11 @@ fn baseline_never_passes_a_gate_without_a_verdict() {
 
 #[test]
 fn plans_are_accepted() {
-    let folder = Folder::with(RELEASE, &["files", "workload"]);
-    for (plan, strategy) in [("files/moves", "TraDE"), ("workload/plan", "single")] {
-        let printed = folder.run(0, &format!("run {plan}.yaml --dry-run"));
+    let folder = Folder::with(RELEASE, &["files"]);
+    for (plan, strategy) in [("moves", "TraDE"), ("workload", "single")] {
+        let printed = folder.run(0, &format!("run files/{plan}.yaml --dry-run"));
         assert!(printed.contains(strategy), "{printed}");
     }
-
-    // Only a stored run may have the event `stop`.
-    let printed = folder.run(2, "run files/workload.yaml --dry-run");
-    assert!(printed.contains("write `pause`"), "{printed}");
 }
 
 #[test]

@@ -70,7 +70,10 @@ const ELSEWHERE: [(&str, &str); 9] = [
 
 /// Programs that the examples use but a machine may lack, each with a stub script.
 const TOOLS: [(&str, &str); 9] = [
-    ("npm", "ping -c 1 127.0.0.1"),
+    (
+        "npm",
+        "for port in 5432 6379 8080; do bash -c \"echo > /dev/udp/127.0.0.1/$port\"; done",
+    ),
     ("wireshark", "cat > /dev/null"),
     ("jq", "cat > /dev/null"),
     ("less", "cat > /dev/null"),
@@ -223,7 +226,10 @@ fn run(lines: &[String]) -> Vec<Output> {
 }
 
 /// Examples that are expected to exit with code 1, because they report a negative result.
-const NEGATIVE: [&str; 1] = ["longhaul matrix diff"];
+const NEGATIVE: [&str; 2] = [
+    "longhaul lab up lab.yaml --json --until-eof",
+    "longhaul matrix diff",
+];
 
 /// Returns a description of the failure if an example did not end as expected.
 fn fault(example: &str, output: &Output) -> Option<String> {

@@ -70,6 +70,27 @@ fn lab_refuses_names_that_resolve_elsewhere() {
 }
 
 #[test]
+fn first_rate_of_a_link_is_refused_unless_paths_share_it() {
+    skip_without_namespaces!();
+    let user = User::all().remove(0);
+    for (rate, option, code) in [
+        ("", "--unshared", 2),
+        (", rate: 9mbit", "--unshared", 0),
+        ("", "-q", 0),
+    ] {
+        let link = format!("{{ab: {{between: [a, b], delay: 1ms{rate}}}}}");
+        user.write(
+            "net.yaml",
+            &format!("apiVersion: longhaul/v1\nlinks: {link}\n"),
+        );
+        user.succeed(&["lab", "up", "net.yaml", "--detach", option]);
+        let error = user.fail(&["set", "--link", "ab", "--rate", "1mbit"], code);
+        assert_eq!(error.contains("--unshared"), code == 2, "{error}");
+        user.succeed(&["lab", "down"]);
+    }
+}
+
+#[test]
 fn set_changes_and_restores_paths() {
     skip_without_namespaces!();
     for user in User::all() {

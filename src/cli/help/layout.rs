@@ -63,6 +63,11 @@ pub(super) const HEADINGS: &[(&str, &[&str], &[&str])] = &[
             "interface",
         ],
     ),
+    (
+        "Verdict on the test",
+        &["require_traffic", "tolerance"],
+        &["require_traffic", "tolerance"],
+    ),
     ("Lab", &["wait_timeout"], &["lab", "on", "outside"]),
     (
         "Compose",
@@ -264,7 +269,7 @@ pub(super) const COMMON: [(&str, &[&str]); 10] = [
 ];
 
 /// Options without a heading that `-h` leaves out.
-pub(super) const RARE: [&str; 25] = [
+pub(super) const RARE: [&str; 26] = [
     "assume",
     "backend",
     "context",
@@ -283,6 +288,7 @@ pub(super) const RARE: [&str; 25] = [
     "quiet",
     "regions",
     "repair",
+    "require_traffic",
     "skip",
     "steering",
     "trial",

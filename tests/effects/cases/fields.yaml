@@ -71,7 +71,7 @@ subjects:
         file: '{@}'
         settings: apiVersion=longhaul/v1 matrix=abc.csv
         only: seed mtu tcp
-        run: &lab longhaul lab run -v case.yaml -- sh -c 'longhaul status --json; longhaul lab exec a -- ip link'
+        run: &lab longhaul lab run -v case.yaml --require-traffic=no -- sh -c 'longhaul status --json; longhaul lab exec a -- ip link'
         keep: '^TCP: .*|mtu \d+|"seed": .*|192\.0\.2\.0/24|"convergence.*'
   - name: impairment file, rule
     syntax: yaml

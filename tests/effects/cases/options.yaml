@@ -217,6 +217,7 @@ subjects:
     samples: [MATRIX=links.yaml --unshared, "MATRIX=a,b,c --delay=7ms", "MATRIX=a,b,c --rtt=7ms"]
     forms:
       detached:
+        exempt: {--require-traffic --tolerance: need --until-eof; see tests/lab/void_jobs.rs}
         namespaces: true
         settings: MATRIX=abc.csv --name=one --detach
         run: '@; code=$?; longhaul status --json; longhaul lab exec a -- ip link; longhaul lab down --all; exit $code'
@@ -232,7 +233,9 @@ subjects:
           MATRIX=abc.csv --output=out --require-traffic=no -- COMMAND=sh -c
           SCRIPT='longhaul status --json | tee $LONGHAUL_RESULTS/status; longhaul lab exec n1 -- ip link'
         keep: '^file .*status|"(does|shared)": .*|mtu \d+'
-        exempt: {--timeout: takes time; see tests/lab}
+        exempt:
+          --timeout: takes time; see tests/lab
+          --require-traffic --tolerance: judge the traffic of a test; see tests/lab/void_jobs.rs
   - name: lab exec
     exempt: {--user: needs root; see tests/lab}
     elsewhere: &lab-name {NAME --name: "selects a lab, and is refused if there is none of that name"}

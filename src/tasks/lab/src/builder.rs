@@ -10,7 +10,7 @@ use longhaul_core::topology::NodeName;
 use longhaul_core::units::Delay;
 use longhaul_formats::{ReadOptions, read_bytes};
 use longhaul_matrix::DelayMatrix;
-use longhaul_netns::addressing::MAX_LAB_NODES;
+use longhaul_netns::addressing::{MAX_LAB_NODES, check_host_names};
 use longhaul_network::intended::IntendedNetwork;
 use longhaul_testbed::evidence::JobCriteria;
 
@@ -136,6 +136,7 @@ impl Builder {
                 ));
             }
         };
+        check_host_names(intended.matrix().names()).map_err(Error::invalid)?;
         if intended.has_programs() {
             return Err(Error::invalid(
                 "`programs:` in a lab file is supported only by `longhaul lab up`; start programs \

@@ -1,5 +1,6 @@
 //! Addressing of a lab: the addresses, hardware addresses and host names of its nodes.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use longhaul_agent::lab_link;
@@ -82,6 +83,30 @@ pub fn hosts_file(nodes: &[Node]) -> String {
         }
     }
     text
+}
+
+/// A node whose name resolves to another node, or to the loopback address.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "programs could not reach node `{0}` by that name, which resolves to another address; rename \
+     the node"
+)]
+pub struct TakenHostName(NodeName);
+
+/// Fails unless the programs of a lab can reach each node by its name.
+pub fn check_host_names(nodes: &[NodeName]) -> Result<(), TakenHostName> {
+    let all = lookup::host_names(nodes);
+    let names = all.iter().flatten();
+    let taken: BTreeSet<String> = names.map(|name| name.to_lowercase()).collect();
+
+    for (node, own) in nodes.iter().zip(&all) {
+        let name = node.as_str().to_lowercase();
+        let is_own = own.iter().any(|own| own.eq_ignore_ascii_case(&name));
+        if !is_own && (name == "localhost" || taken.contains(&name)) {
+            return Err(TakenHostName(node.clone()));
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -33,6 +33,16 @@ pub(super) struct PlanSections {
     pub(super) strategies: Vec<Located<StrategyDocument>>,
 }
 
+impl PlanSections {
+    /// Returns `true` if an event `stop` has no `resume`, and so seems to mean a shutdown.
+    pub(super) fn has_lasting_stop(&self) -> bool {
+        let events = self.timeline.iter().map(|entry| &entry.value.event.value);
+        let resumed: Vec<_> = events.clone().flat_map(|event| &event.resume).collect();
+        let mut stopped = events.flat_map(|event| &event.stop);
+        stopped.any(|name| resumed.iter().all(|other| other.value != name.value))
+    }
+}
+
 #[cfg(feature = "schema")]
 longhaul_core::written_as!(super::ProgramsScenario: PlanSections);
 
@@ -349,7 +359,7 @@ pub(super) struct EventDocument {
     pub(super) kill: Option<Located<String>>,
     /// Freezes the processes of this program.
     pub(super) pause: Option<Located<String>>,
-    /// The name of `pause` in stored runs. New plans refuse it.
+    /// The same as `pause`, but only for a program that a later event resumes.
     pub(super) stop: Option<Located<String>>,
     /// Lets this paused program continue.
     #[serde(alias = "continue")]

@@ -41,6 +41,9 @@ fn try_load(body: &str, settings: &[&str]) -> Result<Plan, String> {
             "mobile.yaml" => {
                 "apiVersion: longhaul/v1\nmatrix: net.csv\nnodes: {n2: {profile: poor-wifi}}\n"
             }
+            "rates.yaml" => {
+                "apiVersion: longhaul/v1\nlinks: {sat: {between: [n1, n2], delay: 2ms, rate: 1mbit}}\n"
+            }
             "mtu.yaml" => "apiVersion: longhaul/v1\nmatrix: net.csv\nmtu: 1400\n",
             "links.yaml" => {
                 "apiVersion: longhaul/v1\nlinks: {sat: {between: [n1, n2], delay: 20ms}}\n"
@@ -208,6 +211,11 @@ fn misleading_fields_are_refused() {
             PROGRAMS,
             &[LAB, "timeline=[{at: 1s, do: {stop: db}}]"][..],
             "write `pause`",
+        ),
+        (
+            PROGRAMS,
+            &["testbed=hosts", "topologies.0={impairments: rates.yaml}"],
+            "share the rates of links only",
         ),
         (BALANCING, &[LAB, SLOW, "topologies.0.loss=1%"], TIMERS),
         (

@@ -57,6 +57,7 @@ pub(super) fn check_tcp(
 /// Refuses the settings of impairment files that the testbed would ignore or distort.
 pub(super) fn check_topologies(input: &ScenarioInput) {
     let is_lab = matches!(input.document.testbed(), Ok(Some(testbed)) if testbed.is_lab());
+    let is_remote = matches!(input.document.testbed(), Ok(Some(testbed)) if testbed.is_remote());
     for topology in input.topologies {
         if let Some(reason) = &topology.refusal {
             input.refuse_if_new(reason);
@@ -66,6 +67,13 @@ pub(super) fn check_topologies(input: &ScenarioInput) {
         };
         if intended.loses_packets() {
             input.loses_packets();
+        }
+        if is_remote && intended.needs_shared_links() {
+            input.refuse_if_new(&format!(
+                "topology {}: paths share the rates of links only in the testbeds `lab` and \
+                 `virtual`; give the rates to `paths` instead",
+                topology.name
+            ));
         }
         for (field, is_set) in [
             ("mtu", intended.mtu().is_some()),

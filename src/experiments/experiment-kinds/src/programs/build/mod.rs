@@ -25,6 +25,7 @@ use longhaul_experiment::plan::{
     LocatedPlanError, PlanBuildError, PlanErrorKind, ScenarioInput, Topology, all, both,
     folder_name, out_of_range,
 };
+use longhaul_netns::addressing::check_host_names;
 use regex::Regex;
 
 /// Default timeout for a program to become ready.
@@ -104,11 +105,12 @@ pub(super) fn programs(input: &ScenarioInput) -> Result<ProgramsScenario, PlanBu
     let ((definitions, metrics), (checks, consistency_checks)) = judging;
     let limits = own.faults.as_ref();
     let faults = limits.map(|at| fault_limits::limits(at, duration, &start, &scope));
-    if own
-        .timeline
-        .iter()
-        .any(|entry| entry.value.event.value.stop.is_some())
-    {
+    for topology in input.topologies {
+        if let Err(error) = check_host_names(topology.matrix.names()) {
+            input.refuse_if_new(&format!("topology {}: {error}", topology.name));
+        }
+    }
+    if own.has_lasting_stop() {
         input.refuse_if_new(
             "the event `stop` would freeze a program, not shut it down; write `pause` to freeze \
              it, or `kill` to end it",
