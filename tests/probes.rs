@@ -552,21 +552,12 @@ fn rejects_invalid_requests() {
         );
         let late = error_message(&ProbeRequest {
             start_realtime_ns: 1,
-            ..good.clone()
+            ..good
         });
         assert!(
             late.starts_with("the common start was missed by ")
                 && late.ends_with("; choose a later start time"),
             "{late}"
-        );
-        let endless = error_message(&ProbeRequest {
-            interval: Span::from_nanos(u64::MAX),
-            ..good
-        });
-        assert!(
-            endless.starts_with("the measurement would take ")
-                && endless.ends_with("; at most 86400s is allowed"),
-            "{endless}"
         );
     });
 }

@@ -21,7 +21,7 @@ const OVERLAP_TIMEOUT: Duration = Duration::from_secs(120);
 struct CheckState {
     alarms: AlarmState,
     has_skipped_lines: bool,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_unreadable_files: bool,
 }
 

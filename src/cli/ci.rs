@@ -158,7 +158,10 @@ pub(super) fn run(args: &CiArgs) -> anyhow::Result<ExitCode> {
         output::esummarize(has_passed, args.out.as_deref().map(files_line));
     }
     let code = outcome?;
-    written?;
+    match written {
+        Err(error) if has_passed => return Err(error.into()),
+        written => output::eprint(written.err().map(Message::error)),
+    }
     output::esummarize(has_passed, [Message::verdict(results.verdict())]);
     Ok(ExitCode::from(code))
 }

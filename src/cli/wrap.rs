@@ -316,29 +316,34 @@ fn run_command(
         ))]);
     });
     let is_interrupted = status.signal() == Some(SIGINT) || status.code() == Some(128 + SIGINT);
-    let mut evidence = match finished {
+    let (mut evidence, lines) = match finished {
         Ok(mut summary) => {
             if !args.has_impairments() {
                 summary.excuse_without_impairments();
             }
-            output::eprint(summary_lines(&summary, is_interrupted));
-            summary.evidence
+            let lines = summary_lines(&summary, is_interrupted);
+            (summary.evidence, lines)
         }
-        Err(error) => JobEvidence {
-            breakdown: Some(error.to_string()),
-            ..JobEvidence::default()
-        },
+        Err(error) => {
+            let evidence = JobEvidence {
+                breakdown: Some(error.to_string()),
+                ..JobEvidence::default()
+            };
+            (evidence, Vec::new())
+        }
     };
     drop(lab);
     if is_interrupted {
         evidence.idle_servers.clear();
     }
+    let mut verdict = judge(&evidence, args.criteria.criteria());
+    verdict.remarks.extend(lines);
 
     let code = status
         .code()
         .or_else(|| status.signal().map(|signal| 128 + signal));
     let code = code.and_then(|code| u8::try_from(code).ok()).unwrap_or(2);
-    let code = conclude(&judge(&evidence, args.criteria.criteria()), code);
+    let code = conclude(&verdict, code);
     SignalForwarder::die_like(status);
     Ok(ExitCode::from(code))
 }

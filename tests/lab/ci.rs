@@ -116,6 +116,22 @@ fn failure_and_timeout_keep_their_codes() {
 }
 
 #[test]
+fn report_of_the_test_is_not_replaced() {
+    skip_without_namespaces!();
+    let user = User::all().pop().unwrap();
+    write_lab(&user);
+    let job = "ci --lab net.csv --tolerance 1s --require-traffic=no --output out -- sh -c";
+    let arguments: Vec<_> = job
+        .split(' ')
+        .chain(["echo mine > out/junit.xml"])
+        .collect();
+    let error = user.fail(&arguments, 2);
+    assert!(error.contains("junit.xml was not written by"), "{error}");
+    let report = fs::read_to_string(user.folder().join("out/junit.xml"));
+    assert_eq!(report.unwrap(), "mine\n");
+}
+
+#[test]
 fn timeline_is_played_and_recorded() {
     skip_without_namespaces!();
     let user = User::all().pop().unwrap();

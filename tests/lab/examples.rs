@@ -290,7 +290,7 @@ const PREREQUISITES: [(&str, &str); 6] = [
     ),
     (
         " day.csv",
-        "longhaul lab run net.csv -- longhaul measure --append day.csv --tolerance 1s",
+        "longhaul lab run net.csv --require-traffic=no -- longhaul measure --append day.csv --tolerance 1s",
     ),
 ];
 

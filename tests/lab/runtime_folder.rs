@@ -44,11 +44,11 @@ fn wrap_finds_its_lab_without_the_variables_of_a_login() {
             "wrap",
             "--rtt",
             "2ms",
+            "--require-traffic=no",
             "--",
             "./longhaul",
             "reject",
             "6379",
-            "--require-traffic=no",
         ])
         .env_remove("LONGHAUL_RUNTIME_DIR")
         .output()

@@ -61,14 +61,14 @@ const fn idle(script: &'static str) -> Void {
     }
 }
 
-const VOIDS: [Void; 9] = [
+const VOIDS: [Void; 10] = [
     idle("send; ./longhaul partition $SIDES; ./longhaul heal"),
     idle("send; ./longhaul set $SIDES --delay +1ms"),
     idle("send; ./longhaul reject 7001"),
     idle("$ON python3 idle.py './longhaul reject 7000 --drop-open' './longhaul heal'"),
     idle("$ON python3 idle.py \"./longhaul set $SIDES --delay +1ms\" close"),
     Void {
-        script: "true",
+        script: "./longhaul partition $SIDES --require-traffic=no; ./longhaul heal",
         finding: "no packet was delayed",
         is_idle: true,
         needs_lab: true,
@@ -84,6 +84,12 @@ const VOIDS: [Void; 9] = [
             until ./longhaul lab programs | grep -q 'code 3'; do sleep 0.05; done",
         finding: "program `db` on `b`",
         is_idle: false,
+        needs_lab: true,
+    },
+    Void {
+        script: "./longhaul apply a,b --delay 0ms; send",
+        finding: "no packet was delayed",
+        is_idle: true,
         needs_lab: true,
     },
     Void {

@@ -107,6 +107,8 @@ def pytest_check_labs(item: pytest.Item) -> None:
     """Refuses a marker that would have no effect on a test's labs."""
     labs = [value for value in getattr(item, "funcargs", {}).values() if isinstance(value, Lab)]
     sources = [opened._source for opened in labs or open_labs]
+    if not sources and any(marker.name == "lab" for marker in item.own_markers):
+        raise LonghaulError("the marker `lab` has no effect without the fixture `lab`; add it")
     if sources and (marked := _marked_lab(item)):
         file, options = os.path.realpath(marked[0]), set(marked[1])
         if not any(own == file and options <= set(given) for own, given in sources):

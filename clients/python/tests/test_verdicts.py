@@ -76,9 +76,12 @@ def test_missing_and_wrong_files_are_errors(pytester):
 
         @pytest.mark.lab("wrong.csv")
         def test_wrong(lab): ...
+
+        @pytest.mark.lab("wrong.csv")
+        def test_without_fixture(): ...
     """)
     result = pytester.runpytest_subprocess(timeout=120)
-    result.assert_outcomes(errors=2)
+    result.assert_outcomes(errors=2, failed=1)
     result.stdout.fnmatch_lines(["run this test with *, or write a lab.yaml in *", "E *soon*"])
 
 

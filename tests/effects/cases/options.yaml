@@ -217,7 +217,7 @@ subjects:
     samples: [MATRIX=links.yaml --unshared, "MATRIX=a,b,c --delay=7ms", "MATRIX=a,b,c --rtt=7ms"]
     forms:
       detached:
-        exempt: {--require-traffic --tolerance: need --until-eof; see tests/lab/void_jobs.rs}
+        exempt: {--require-traffic --tolerance: need --until-eof; see tests/lab}
         namespaces: true
         settings: MATRIX=abc.csv --name=one --detach
         run: '@; code=$?; longhaul status --json; longhaul lab exec a -- ip link; longhaul lab down --all; exit $code'
@@ -235,7 +235,7 @@ subjects:
         keep: '^file .*status|"(does|shared)": .*|mtu \d+'
         exempt:
           --timeout: takes time; see tests/lab
-          --require-traffic --tolerance: judge the traffic of a test; see tests/lab/void_jobs.rs
+          --require-traffic --tolerance: judge the traffic of a test; see tests/lab
   - name: lab exec
     exempt: {--user: needs root; see tests/lab}
     elsewhere: &lab-name {NAME --name: "selects a lab, and is refused if there is none of that name"}
@@ -391,14 +391,14 @@ subjects:
     exempt:
       --only --except --publish: change only connections; see tests/lab
       --name --capture: leave the network as it is; see tests/lab/wrap.rs
-      --require-traffic --tolerance: judge the traffic of a test; see tests/lab/void_jobs.rs
+      --require-traffic --tolerance: judge the traffic of a test; see tests/lab
       --force: protects the file of --capture, as that of `lab capture`
     samples: *path-options
     forms:
       plain:
         namespaces: true
         setup: printf 'time,rtt,loss\n0,20,3%%\n' > rtt.csv; printf 'time,from,to,delay,loss\n0,a,b,9,1%%\n0,b,a,9,2%%\n' > both.csv
-        settings: --delay=5ms -- COMMAND=longhaul STATUS=status JSON=--json
+        settings: --delay=5ms --require-traffic=no -- COMMAND=longhaul STATUS=status JSON=--json
         keep: '"(does|downlink)": .*|^    "(from|node|link|between) .*'
   - name: partition
     exempt: *idle-fault

@@ -141,7 +141,7 @@ impl FaultWitness for LabAdapter {
         let evidence = Lab::connect(&self.name)?.evidence()?;
         Ok(evidence.map(|evidence| TrafficEvidence {
             faults: evidence.faults,
-            packets: None,
+            packets: evidence.packets,
         }))
     }
 

@@ -96,8 +96,10 @@ pub struct LabHealthChecker {
     /// The findings that [`Self::judge`] has collected.
     found: JobEvidence,
     lateness: LatenessLedger,
-    /// The counts of delayed packets at the start, while the lab has delays that no packet has met.
-    idle_counts: Option<Vec<u64>>,
+    has_delays: bool,
+    /// The counts of delayed packets at the start, and at the last check.
+    first_counts: Vec<u64>,
+    counts: Vec<u64>,
 }
 
 /// The point of a test at which its lab is judged.
@@ -107,6 +109,14 @@ pub enum TestStage {
     Running,
     /// `advice` says how a test reaches the delays.
     Finished { advice: &'static str },
+}
+
+/// Returns counters that grow with the delayed packets. Those of the agents include probes, so
+/// they serve only if the lab has no others.
+fn packet_counts(evidence: &LabEvidence, statuses: &[Result<NodeStatus, String>]) -> Vec<u64> {
+    evidence
+        .packets
+        .map_or_else(|| delayed_packets(statuses), |total| vec![total])
 }
 
 fn has_impairments(status: &NodeStatus) -> bool {
@@ -123,13 +133,15 @@ impl LabHealthChecker {
         let mut lateness = LatenessLedger::default();
         lateness.observe(lab.nodes(), &statuses);
         lateness.take();
-        let has_delays = statuses.iter().flatten().any(has_impairments);
+        let counts = packet_counts(&lab.evidence()?.unwrap_or_default(), &statuses);
 
         Ok(Self {
             lab,
             found: JobEvidence::default(),
             lateness,
-            idle_counts: has_delays.then(|| delayed_packets(&statuses)),
+            has_delays: statuses.iter().flatten().any(has_impairments),
+            first_counts: counts.clone(),
+            counts,
             evidence: LabEvidence::default(),
             reported_gaps: 0,
             reported_crashes: 0,
@@ -161,7 +173,8 @@ impl LabHealthChecker {
         match stage {
             TestStage::Running => found.faults.retain(|record| !record.is_active),
             TestStage::Finished { advice } => {
-                found.idle_delays = self.idle_counts.as_ref().map(|_| advice);
+                let is_idle = self.has_delays && self.counts == self.first_counts;
+                found.idle_delays = is_idle.then_some(advice);
             }
         }
         judge(found, criteria)
@@ -174,10 +187,8 @@ impl LabHealthChecker {
         // The holder records the differences in these statuses.
         let statuses = (&mut self.lab as &mut dyn Testbed).statuses()?;
         self.lateness.observe(self.lab.nodes(), &statuses);
-        self.idle_counts
-            .take_if(|counts| *counts != delayed_packets(&statuses));
         let gaps = self.lab.gaps()?;
-        for (node, status) in self.lab.nodes().iter().zip(statuses) {
+        for (node, status) in self.lab.nodes().iter().zip(&statuses) {
             if let Err(why) = status
                 && gaps.iter().all(|gap| gap.node != node.name)
             {
@@ -187,6 +198,7 @@ impl LabHealthChecker {
         let reported = std::mem::replace(&mut self.reported_gaps, gaps.len());
         let known = self.evidence.crossings.gaps.len();
         self.evidence = self.lab.evidence()?.unwrap_or_default();
+        self.counts = packet_counts(&self.evidence, &statuses);
         let crossings = self.evidence.crossings.gaps.iter().skip(known).cloned();
         let gaps = gaps
             .into_iter()

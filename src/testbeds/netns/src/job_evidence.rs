@@ -29,6 +29,8 @@ pub(super) const MARKER: &str = "evidence";
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct LabEvidence {
     pub(super) faults: Vec<FaultRecord>,
+    /// The programs' packets on impaired paths, if they were counted all the time.
+    pub(super) packets: Option<u64>,
     pub(super) crossings: UnixCrossings,
 }
 
@@ -62,7 +64,7 @@ pub(super) struct EvidenceCollector {
     has_new_rows: bool,
     /// The next end of a fault. The agents end it without a request.
     next_expiry: Option<Expiry>,
-    /// Counts packets from the first fault on, so that other labs pay nothing.
+    /// Counts packets from the first rows on, but for a wrapped command from its first fault.
     meter: FaultMeter,
     /// The rows before the first step of a timeline, and the step of its latest outage.
     original: Option<Vec<Row>>,
@@ -147,11 +149,11 @@ impl EvidenceCollector {
         if let Some(original) = &self.original {
             faults.extend(rules.timeline_faults(&self.scope, original, &self.rows, self.outage));
         }
-        if faults.is_empty() && !self.meter.counts_packets() {
+        let is_wrapper = self.loopback.is_some();
+        if is_wrapper && faults.is_empty() && !self.meter.counts_packets() {
             return;
         }
         self.collect();
-        let is_wrapper = self.loopback.is_some();
         self.meter
             .switch(self.scope.nodes.iter().enumerate(), &faults, |node| {
                 run_in(&self.networks[node], || {
@@ -162,6 +164,7 @@ impl EvidenceCollector {
                     }
                 })
             });
+        self.meter.follow_rows(&self.rows);
     }
 
     fn collect(&mut self) {
@@ -192,8 +195,10 @@ impl EvidenceCollector {
     pub(super) fn report(&mut self) -> LabEvidence {
         self.commit();
         self.collect();
+        let evidence = self.meter.evidence();
         LabEvidence {
-            faults: self.meter.evidence().faults,
+            faults: evidence.faults,
+            packets: evidence.packets,
             crossings: self
                 .watcher
                 .as_mut()

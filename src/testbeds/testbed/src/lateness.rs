@@ -15,8 +15,11 @@ use longhaul_tc::line::{CpuPriority, Lateness};
 /// Lateness up to this share of the shortest delay is within the default tolerance.
 const NEGLIGIBLE_PERCENT: u64 = 5;
 
-/// Mean lateness that the scheduler of a busy machine can cause in a handful of packets.
+/// Lateness that the scheduler of a busy machine can cause in each of a handful of packets.
 const SCHEDULER_NOISE: Span = Span::from_millis(10);
+
+/// The number of packets that makes a handful.
+const NOISY_PACKETS: u64 = 20;
 
 /// The longest stall of the machine that a job is excused, and the packets that it may hold up.
 const STALL: Span = Span::from_millis(200);
@@ -52,8 +55,8 @@ impl LatenessReport {
     /// Describes the lateness if its mean over all packets exceeds `tolerance`, or if many packets
     /// were lost by mistake.
     ///
-    /// One stall can dominate the mean of a few packets. Without an overload, its share is
-    /// therefore left out, and the rest must be later than the scheduler explains.
+    /// One stall can dominate the mean of a few packets. Without an overload, a short stall is
+    /// therefore left out, and so is the noise of the scheduler.
     pub fn excess(&self, tolerance: Tolerance) -> Option<String> {
         let lateness = &self.lateness;
         let sent = lateness.packets + lateness.dropped;
@@ -70,9 +73,11 @@ impl LatenessReport {
         let lasting = if lateness.overloads > 0 {
             mean
         } else {
-            let stall = lateness.max.min(STALL).as_nanos() * lateness.late.min(STALLED_PACKETS);
-            let others = total.saturating_sub(stall) / lateness.packets;
-            Span::from_nanos(others.saturating_sub(SCHEDULER_NOISE.as_nanos()))
+            let mut excused = SCHEDULER_NOISE.as_nanos() * lateness.late.min(NOISY_PACKETS);
+            if lateness.max <= STALL {
+                excused += lateness.max.as_nanos() * lateness.late.min(STALLED_PACKETS);
+            }
+            Span::from_nanos(total.saturating_sub(excused) / lateness.packets)
         };
         let delay = self.shortest_delay.unwrap_or(Delay::ZERO);
         (!tolerance.allows(delay, lasting)).then(|| {
@@ -268,7 +273,8 @@ mod tests {
         for (case, (packets, total, max, overloads), delay_ms, is_excessive) in [
             ("no packet", (0, 0, 0, 0), 20, false),
             ("one stall", (8, 450, 150, 0), 20, false),
-            ("long stall", (2, 1_000, 1_000, 0), 20, true),
+            ("long stall", (69, 1_148, 568, 0), 40, true),
+            ("sparse, all late", (200, 1_800, 9, 0), 20, true),
             ("scheduler", (6, 24, 4, 0), 20, false),
             ("few, all late", (6, 600, 100, 0), 20, true),
             ("overload", (1_000, 1_100, 9, 1), 20, true),

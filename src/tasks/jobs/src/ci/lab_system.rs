@@ -139,6 +139,9 @@ impl SystemUnderTest for LabUnderTest {
     }
 
     fn advice_without_packets(&self) -> &'static str {
+        if self.node.is_some() {
+            return "connect to another node by its name, as only packets between nodes are delayed";
+        }
         "run clients with --on, `lab exec` or `lab forward --client`, as only packets between nodes \
          are delayed"
     }

@@ -210,6 +210,8 @@ impl JobResults {
     }
 
     pub fn write(&self, folder: &Path) -> Result<(), CiError> {
+        // The test may have written its own report under one of these names.
+        remove_earlier(folder)?;
         if let Some(measurement) = &self.measurement {
             storage::write(&folder.join(MEASUREMENT), measurement)?;
         }

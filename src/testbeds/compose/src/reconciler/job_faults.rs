@@ -1,13 +1,10 @@
 //! Keeps the counters of faults in step with the containers and the rules.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant};
 
 use super::Reconciler;
 use longhaul_core::log::OrLog;
-use longhaul_core::topology::{Node, NodeIndex};
-use longhaul_shaping::Row;
 use longhaul_tc::nftables::TableLifetime;
 use longhaul_testbed::evidence::{PacketCounter, TrafficEvidence};
 use longhaul_testbed::{Testbed, network_namespace};
@@ -26,20 +23,6 @@ fn start_counter(id: usize) -> io::Result<PacketCounter> {
     network_namespace::run_in(network, || {
         PacketCounter::on_node(TableLifetime::WithSocket)
     })
-}
-
-/// Returns both directions of each pair of nodes that `rows` impair in either.
-fn impaired_paths(nodes: &[Node], rows: &[Row]) -> BTreeSet<(NodeIndex, NodeIndex)> {
-    let mut paths = BTreeSet::new();
-    for (from, row) in rows.iter().enumerate() {
-        for (to, receiver) in nodes.iter().enumerate() {
-            let path = row.to_node(receiver);
-            if row.downlink.is_some() || !path.all.is_nothing() || !path.ports.is_empty() {
-                paths.extend([(from, to), (to, from)]);
-            }
-        }
-    }
-    paths
 }
 
 impl Reconciler {
@@ -112,8 +95,7 @@ impl Reconciler {
             faults.extend(rules.timeline_faults(scope, &original, rows, self.outage));
         }
         self.meter
-            .set_impaired_paths(impaired_paths(&scope.nodes, rows));
-        self.meter
             .switch(ids.zip(&scope.nodes), &faults, start_counter);
+        self.meter.follow_rows(rows);
     }
 }

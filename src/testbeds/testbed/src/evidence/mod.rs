@@ -10,7 +10,7 @@ mod ledger;
 mod packet_counter;
 mod record;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
 
@@ -24,6 +24,7 @@ pub use self::record::{EffectUnit, FaultRecord};
 use longhaul_agent::protocol::{NodeStatus, RejectionTally};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_network::intended::{ActiveFault, PacketClass};
+use longhaul_shaping::Row;
 
 /// The evidence of a job so far.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -53,7 +54,7 @@ pub struct FaultMeter {
     addresses: BTreeMap<IpAddr, NodeIndex>,
     packets: BTreeMap<(NodeIndex, NodeIndex), u64>,
     /// The paths whose packets add to `impaired`.
-    impaired_paths: BTreeSet<(NodeIndex, NodeIndex)>,
+    impaired_paths: Vec<Vec<bool>>,
     impaired: u64,
     has_failed: bool,
 }
@@ -82,7 +83,7 @@ impl FaultMeter {
                 {
                     *self.packets.entry((from, to)).or_default() += count;
                     self.ledger.add((from, to), class, count);
-                    if self.impaired_paths.contains(&(from, to)) {
+                    if self.impaired_paths.get(from).and_then(|row| row.get(to)) == Some(&true) {
                         self.impaired += count;
                     }
                 }
@@ -113,9 +114,30 @@ impl FaultMeter {
         self.ledger.switch(faults);
     }
 
-    /// Names the paths that [`TrafficEvidence::packets`] covers from now on.
-    pub fn set_impaired_paths(&mut self, paths: BTreeSet<(NodeIndex, NodeIndex)>) {
-        self.impaired_paths = paths;
+    /// Takes the rows of the current nodes. [`TrafficEvidence::packets`] then covers both
+    /// directions of each pair of nodes that they impair in either.
+    pub fn follow_rows(&mut self, rows: &[Row]) {
+        let count = self.counters.len();
+        self.impaired_paths = vec![vec![false; count]; count];
+        for (from, row) in rows.iter().enumerate().take(count) {
+            let impaired = row
+                .paths
+                .iter()
+                .filter(|path| !path.impairment.is_nothing());
+            let selectors = impaired.flat_map(|path| &path.selectors);
+            let receivers: Option<Vec<NodeIndex>> = selectors
+                .map(|selector| self.addresses.get(&selector.prefix.addr()).copied())
+                .collect();
+            // Another address, or a downlink, can concern any node.
+            let receivers = match (receivers, &row.downlink) {
+                (Some(nodes), None) => nodes,
+                _ => (0..count).collect(),
+            };
+            for to in receivers {
+                self.impaired_paths[from][to] = true;
+                self.impaired_paths[to][from] = true;
+            }
+        }
     }
 
     /// Lets the faults from the index `first` to the latest affect nothing.
