@@ -487,13 +487,14 @@ fn outputs_do_not_overwrite_unrelated_files() {
             "{line}: its own output"
         );
     }
-    let same = run_in(
-        folder.path(),
+    for line in [
         "load http://127.0.0.1:1/ --csv new --json=new",
-    );
-    assert!(
-        String::from_utf8(same.stderr)
-            .unwrap()
-            .contains("two outputs would be written to new")
-    );
+        "measure --append new --csv new",
+    ] {
+        let error = String::from_utf8(run_in(folder.path(), line).stderr).unwrap();
+        assert!(
+            error.contains("two outputs would be written to new"),
+            "{error}"
+        );
+    }
 }

@@ -699,11 +699,14 @@ fn set_changes_from_netem_to_the_line_without_loss() {
         longhaul set a b --rate 1gbit --queue fq_codel
         wait; longhaul status -v; longhaul clear; longhaul lab exec a -- ip -o link";
     for user in users() {
-        let [output, notes] = script(&user, &["--virtual"], commands, 0);
-        assert!(
-            notes.contains("backend userspace (netem cannot apply"),
-            "{notes}"
-        );
+        // The script ends the delays, which fails its job.
+        let [output, notes] = script(&user, &["--virtual"], commands, 2);
+        for part in [
+            "backend userspace (netem cannot apply",
+            "error: delays were missing",
+        ] {
+            assert!(notes.contains(part), "{part}: {notes}");
+        }
         for part in ["300 received", "mdev = 40.0", "userspace", "netem"] {
             assert!(output.contains(part), "{part}: {output}");
         }

@@ -102,7 +102,7 @@ fn event_does_not_hide_changes_by_other_commands() {
 
 #[test]
 fn event_on_an_ended_program_fails_the_trial() {
-    for verb in ["stop", "kill"] {
+    for verb in ["pause", "kill"] {
         let lines = format!(
             "  start: [{{name: brief, on: b, run: sleep 1}}]\ntimeline: [{{at: 900ms, do: {{{verb}: brief}}}}]"
         );

@@ -61,7 +61,7 @@ const fn idle(script: &'static str) -> Void {
     }
 }
 
-const VOIDS: [Void; 10] = [
+const VOIDS: [Void; 12] = [
     idle("send; ./longhaul partition $SIDES; ./longhaul heal"),
     idle("send; ./longhaul set $SIDES --delay +1ms"),
     idle("send; ./longhaul reject 7001"),
@@ -91,6 +91,14 @@ const VOIDS: [Void; 10] = [
         finding: "no packet was delayed",
         is_idle: true,
         needs_lab: true,
+    },
+    Void {
+        finding: "met no traffic on port 90;",
+        ..idle("./longhaul partition $SIDES --only 9,90; send; ./longhaul heal")
+    },
+    Void {
+        finding: "met no traffic on ports 90-91;",
+        ..idle("./longhaul set $SIDES --only 9,90-91 --delay +1ms; send")
     },
     Void {
         script: "$ON /usr/bin/python3 send.py $TARGET",
@@ -173,7 +181,8 @@ fn check_job(job: Job) {
     }
 
     let sound = "./longhaul partition $SIDES --require-traffic=no; ./longhaul heal
-        ./longhaul set $SIDES --delay +1ms; send";
+        ./longhaul set $SIDES --only 9,10 --delay +1ms; send
+        $ON bash -c \"echo > /dev/udp/$TARGET/10\"";
     assert_job(&user, job, ["", sound], 0, "");
     let one_marked = "send; ./longhaul reject 7001 --require-traffic=no; ./longhaul reject 7002";
     let output = describe(&run(&user, job, "", one_marked));

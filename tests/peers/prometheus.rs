@@ -190,6 +190,7 @@ fn traffic(folder: &Path, url: &str, options: &str) -> Output {
             "1m",
             "--output",
             "edges.csv",
+            "--force",
         ])
         .args(options.split(' '))
         .env("LONGHAUL_KUBECTL", "/nonexistent")

@@ -319,11 +319,9 @@ impl JobResults {
             .collect();
         let counts: Vec<_> = self.faults.iter().map(ToString::to_string).collect();
         for ((number, record), count) in (1..).zip(&self.faults).zip(&counts) {
-            let case = match record.affected {
-                0 if record.requires_traffic && self.criteria.requires_traffic => {
-                    CaseResult::Failed(count.clone())
-                }
-                0 => CaseResult::Skipped(count),
+            let case = match (record.finding(), record.affected) {
+                (Some(finding), _) if self.criteria.requires_traffic => CaseResult::Failed(finding),
+                (_, 0) => CaseResult::Skipped(count),
                 _ => CaseResult::PassedWith(count),
             };
             cases.push((

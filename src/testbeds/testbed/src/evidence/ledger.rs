@@ -1,11 +1,12 @@
 //! The faults of a job, each with its effect. Performs no I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::FaultRecord;
 use longhaul_agent::protocol::RejectionTally;
 use longhaul_core::topology::NodeIndex;
 use longhaul_network::intended::{ActiveFault, AffectedServices, FaultCommand, PacketClass};
+use longhaul_shaping::ProtocolPorts;
 
 /// A record whose command still has a rule in force.
 struct OpenRecord {
@@ -48,6 +49,10 @@ impl FaultLedger {
             let record = &mut self.records[index];
             if !is_cut || record.command != FaultCommand::Set {
                 record.affected += packets;
+                let used = [class.source_port, class.destination_port];
+                record.idle_ports.retain(|[first, last]| {
+                    packets == 0 || !used.iter().any(|port| (first..=last).contains(&port))
+                });
             }
         }
     }
@@ -115,7 +120,10 @@ impl FaultLedger {
                 let entry = (self.records.len(), BTreeMap::new());
                 self.rejections.insert(group[0].key.clone(), entry);
             }
-            let record = FaultRecord::new(group[0].command, &describe(group), 0);
+            let record = FaultRecord {
+                idle_ports: named_ports(group),
+                ..FaultRecord::new(group[0].command, &describe(group), 0)
+            };
             // A timeline may return to its faults any number of times.
             let earlier = self.records.iter().position(|known| {
                 known.command == FaultCommand::Timeline && known.fault == record.fault
@@ -138,6 +146,24 @@ impl FaultLedger {
         }
         self.open.retain(|open| !open.rules.is_empty());
     }
+}
+
+/// Returns the ranges of ports that a command names and that are counted, if there are several.
+/// TCP and UDP share a range, as a number stands for both.
+fn named_ports(group: &[&ActiveFault]) -> Vec<[u16; 2]> {
+    let mut ranges = BTreeSet::new();
+    for fault in group {
+        let counted = fault.paths.values().flat_map(AffectedServices::ports);
+        for (transport, range) in counted {
+            if fault.only.contains(&ProtocolPorts::Port(transport, range)) {
+                ranges.insert([range.first(), range.last()]);
+            }
+        }
+    }
+    if ranges.len() < 2 {
+        return Vec::new();
+    }
+    Vec::from_iter(ranges)
 }
 
 fn describe(group: &[&ActiveFault]) -> String {

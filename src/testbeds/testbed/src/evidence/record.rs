@@ -31,6 +31,8 @@ pub struct FaultRecord {
     pub uncounted: Option<String>,
     /// False if the test expects that the fault may affect nothing.
     pub requires_traffic: bool,
+    /// The first and last port of each range that the fault names, and that has met no packet.
+    pub idle_ports: Vec<[u16; 2]>,
 }
 
 impl Serialize for FaultRecord {
@@ -44,6 +46,7 @@ impl Serialize for FaultRecord {
             "active": self.is_active,
             "uncounted": self.uncounted,
             "requires_traffic": self.requires_traffic,
+            "idle_ports": self.idle_ports,
             "finding": self.finding(),
         });
         document.serialize(serializer)
@@ -71,6 +74,7 @@ impl FaultRecord {
             is_active: false,
             uncounted: None,
             requires_traffic: true,
+            idle_ports: Vec::new(),
         }
     }
 
@@ -78,9 +82,22 @@ impl FaultRecord {
         self.affected > 0 && self.unit != EffectUnit::Programs
     }
 
-    /// Describes the fault if it should have affected something, but has not.
+    /// Describes the fault if it, or one of its ports, should have affected something, but has not.
     pub fn finding(&self) -> Option<String> {
-        (self.requires_traffic && self.affected == 0).then(|| format!("{self}; {}", self.advice()))
+        if !self.requires_traffic {
+            return None;
+        }
+        if self.affected == 0 {
+            return Some(format!("{self}; {}", self.advice()));
+        }
+        let ports = match self.idle_ports.first()? {
+            [first, last] if first == last => format!("port {first}"),
+            [first, last] => format!("ports {first}-{last}"),
+        };
+        Some(format!(
+            "`{}` met no traffic on {ports}; check that the test uses each of its ports",
+            OneLine(&self.fault)
+        ))
     }
 
     fn advice(&self) -> &'static str {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::affected_services::{AffectedServices, Treatment, drops_all, impairment_of};
 use super::setting::{PathSetting, SettingEffect};
 use super::{NameScope, NodePair, Rules, paths_cut_by};
-use longhaul_shaping::Row;
+use longhaul_shaping::{ProtocolPorts, Row};
 
 /// The command that has caused a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +34,8 @@ pub struct ActiveFault {
     /// The change, such as `loss 1%`, unless `target` includes it.
     pub effect: Option<String>,
     pub paths: BTreeMap<NodePair, AffectedServices>,
+    /// The services that the user named with `--only`.
+    pub only: Vec<ProtocolPorts>,
 }
 
 impl Rules {
@@ -73,6 +75,7 @@ impl Rules {
                 target: format!("{}{ports}", setting.paths),
                 effect: Some(effect),
                 paths: self.affected_paths(index, scope, rows, &current),
+                only: ports.only,
             });
         }
         faults.extend(self.link_faults(scope, &current));
@@ -93,6 +96,7 @@ impl Rules {
                 target: cut.to_string(),
                 effect: None,
                 paths,
+                only: cut.ports.only.clone(),
             });
         }
         faults.extend(self.rejections().map(|rejection| ActiveFault {
@@ -101,6 +105,7 @@ impl Rules {
             target: rejection.description,
             effect: None,
             paths: BTreeMap::new(),
+            only: Vec::new(),
         }));
         faults
     }

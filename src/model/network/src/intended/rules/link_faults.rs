@@ -72,6 +72,7 @@ impl Rules {
                 target: self.link_target(rule, base),
                 effect: None,
                 paths: paths.collect(),
+                only: Vec::new(),
             });
         }
         faults

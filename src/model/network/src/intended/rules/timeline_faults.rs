@@ -20,6 +20,7 @@ impl ActiveFault {
             target,
             effect: None,
             paths: BTreeMap::new(),
+            only: Vec::new(),
         }
     }
 }
