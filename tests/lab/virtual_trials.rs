@@ -102,13 +102,13 @@ fn event_does_not_hide_changes_by_other_commands() {
 
 #[test]
 fn event_on_an_ended_program_fails_the_trial() {
-    for verb in ["pause", "kill"] {
+    for (verb, label) in [("pause", "stop"), ("kill", "kill")] {
         let lines = format!(
             "  start: [{{name: brief, on: b, run: sleep 1}}]\ntimeline: [{{at: 900ms, do: {{{verb}: brief}}}}]"
         );
         let output = output(&with_plan("", "", &lines), &[], 1);
         assert!(
-            output.contains(&format!("{verb} brief on b had no effect")),
+            output.contains(&format!("{label} brief on b had no effect")),
             "{output}"
         );
     }

@@ -210,6 +210,7 @@ print(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
             "lab",
             "run",
             "net.csv",
+            "--require-traffic=no",
             "--",
             "/usr/bin/python3",
             "-c",

@@ -112,5 +112,5 @@ run() {
   fi
 }
 run plain "${script[@]}" "$@"
-run wrapped ./longhaul wrap --tolerance=1min "${options[@]}" -- "${script[@]}" "$@"
+run wrapped ./longhaul wrap --require-traffic=no --tolerance=100%,1min "${options[@]}" -- "${script[@]}" "$@"
 as_user ./longhaul doctor >&2

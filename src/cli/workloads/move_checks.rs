@@ -66,7 +66,7 @@ impl MoveArgs {
         if let Ok(traffic) = &traffic
             && (self.workload.is_some() || self.recommendation.is_some())
         {
-            super::traffic::print_notes(&traffic);
+            super::traffic::print_notes(traffic);
         }
         let trade_off = self.assess(kubectl, plan, &snapshot, &traffic)?;
 

@@ -86,6 +86,7 @@ fn run_lab(
             "run",
             NETWORK_FILE,
             "--virtual",
+            "--require-traffic=no",
             "--memory",
             "512",
             "--timeout",

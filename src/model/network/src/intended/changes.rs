@@ -365,7 +365,7 @@ impl NetworkChanges {
     /// Returns notes on what a command removes, and on what it replaces besides delays. The end of
     /// a rule is a warning, as someone else may rely on it.
     pub fn notes(&self, is_dry_run: bool) -> Vec<Message> {
-        let (removes, replaces) = if is_dry_run {
+        let (removal, replacement) = if is_dry_run {
             ("would remove", "would replace")
         } else {
             ("removes", "replaces")
@@ -378,8 +378,8 @@ impl NetworkChanges {
         } else {
             Message::note
         };
-        let removed = removed.map(|list| label(format!("this {removes} {list}")));
-        let replaced = replaced.map(|list| Message::note(format!("this {replaces} {list}")));
+        let removed = removed.map(|list| label(format!("this {removal} {list}")));
+        let replaced = replaced.map(|list| Message::note(format!("this {replacement} {list}")));
         removed.into_iter().chain(replaced).collect()
     }
 }

@@ -7,6 +7,8 @@ use longhaul_lab::{Error, Impairment, Lab};
 
 use super::{builder, ms};
 
+type Test = fn(&Lab);
+
 fn start() -> Lab {
     let delayed = builder().require_traffic(true).nodes(["a", "b"]);
     delayed.delay("a", "b", ms(5)).start().unwrap()
@@ -15,6 +17,15 @@ fn start() -> Lab {
 fn send(lab: &Lab) {
     let _listener = lab.node("b").tcp_listener(80).unwrap();
     lab.node("a").tcp_connect("b", 80).unwrap();
+}
+
+fn cut(lab: &Lab) {
+    lab.partition(["a"], ["b"]).unwrap();
+}
+
+fn slow_down(lab: &Lab) {
+    let slower = Impairment::new().delay(ms(9));
+    lab.impair("a", "b", &slower).unwrap();
 }
 
 fn remove_delays(lab: &Lab) {
@@ -26,18 +37,11 @@ fn remove_delays(lab: &Lab) {
 #[test]
 fn void_test_gets_an_error_or_a_panic() {
     skip_without_namespaces!();
-    let slow = |lab: &Lab| {
-        lab.impair("a", "b", &Impairment::new().delay(ms(9)))
-            .unwrap()
-    };
-    let cases: [(&dyn Fn(&Lab), &str); 4] = [
-        (&|_| {}, "no packet was delayed"),
-        (
-            &|lab| lab.partition(["a"], ["b"]).unwrap(),
-            "met no traffic",
-        ),
-        (&slow, "met no traffic"),
-        (&remove_delays, "delays were missing"),
+    let cases: [(Test, _); 4] = [
+        (|_| {}, "no packet was delayed"),
+        (cut, "met no traffic"),
+        (slow_down, "met no traffic"),
+        (remove_delays, "delays were missing"),
     ];
     for (test, finding) in cases {
         let lab = start();
