@@ -54,7 +54,7 @@ nftables table to the host, which are removed with the lab.")]
     #[command(after_help = "\
 Examples:
   longhaul lab run net.csv -- longhaul lab exec paris -- ping -c 3 tokyo
-  longhaul lab run --virtual net.csv -- longhaul lab exec oslo -- ping -c 9 tokyo
+  longhaul lab run --virtual net.csv -- longhaul lab exec oslo -- ping -c9 tokyo
 
 The command runs outside the nodes. It can use `longhaul lab exec`, `set` and the other commands,
 which find the lab through $LONGHAUL_LAB. Files that it writes to the directory $LONGHAUL_RESULTS
