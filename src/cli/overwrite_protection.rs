@@ -89,8 +89,8 @@ pub(super) fn check(matches: &ArgMatches) -> anyhow::Result<()> {
         .is_some_and(|force| *force);
     // A recording is only extended, so no other output may take its place.
     let recording = matches.try_get_one::<PathBuf>("append").ok().flatten();
-    let recording = recording.map(|file| file.canonicalize().unwrap_or_else(|_| file.clone()));
-    let mut files = Vec::from_iter(recording);
+    let mut files =
+        Vec::from_iter(recording.map(|file| file.canonicalize().unwrap_or_else(|_| file.clone())));
     for option in matches.ids().map(clap::Id::as_str) {
         let Some(kind) = content(&command, option) else {
             continue;

@@ -153,6 +153,28 @@ longhaul status 2>&1 | grep -q 'central delay line' && echo '"reported"' > 2.jso
 }
 
 #[test]
+fn counters_that_a_firewall_has_flushed_are_no_traffic() {
+    if longhaul_harness::programs::find_or_skip("nft").is_none() {
+        return;
+    }
+    let user = User::all().pop().unwrap();
+    user.write("net.csv", ",a,b\na,0,5\nb,5,0\n");
+    for job in ["ci --tolerance 1s --lab", "lab run --tolerance 1s"] {
+        for (traffic, code) in [("true", 2), ("echo > /dev/udp/b/9", 0)] {
+            let line = format!("{job} net.csv -- ./longhaul lab exec a -- bash -ec");
+            let script = format!("nft flush ruleset; {traffic}");
+            let arguments: Vec<_> = line.split(' ').chain([&*script]).collect();
+            let error = user.fail(&arguments, code);
+            assert_eq!(
+                error.contains("no packet was delayed"),
+                code == 2,
+                "{error}"
+            );
+        }
+    }
+}
+
+#[test]
 fn hole_punching_fails_only_between_symmetric_nats() {
     if longhaul_harness::programs::find_or_skip("nft").is_none() {
         return;

@@ -13,7 +13,7 @@ use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::message::Message;
 use longhaul_network::intended::FaultCommand;
 use longhaul_testbed::evidence::{
-    FaultRecord, JobCriteria, JobEvidence, JobVerdict, delayed_packets, judge,
+    DelayedPackets, FaultRecord, JobCriteria, JobEvidence, JobVerdict, judge,
 };
 use longhaul_testbed::lateness::LatenessLedger;
 use longhaul_testbed::port::DelayGap;
@@ -98,8 +98,8 @@ pub struct LabHealthChecker {
     lateness: LatenessLedger,
     has_delays: bool,
     /// The counts of delayed packets at the start, and at the last check.
-    first_counts: Vec<u64>,
-    counts: Vec<u64>,
+    first_counts: DelayedPackets,
+    counts: DelayedPackets,
 }
 
 /// The point of a test at which its lab is judged.
@@ -109,14 +109,6 @@ pub enum TestStage {
     Running,
     /// `advice` says how a test reaches the delays.
     Finished { advice: &'static str },
-}
-
-/// Returns counters that grow with the delayed packets. Those of the agents include probes, so
-/// they serve only if the lab has no others.
-fn packet_counts(evidence: &LabEvidence, statuses: &[Result<NodeStatus, String>]) -> Vec<u64> {
-    evidence
-        .packets
-        .map_or_else(|| delayed_packets(statuses), |total| vec![total])
 }
 
 fn has_impairments(status: &NodeStatus) -> bool {
@@ -133,7 +125,8 @@ impl LabHealthChecker {
         let mut lateness = LatenessLedger::default();
         lateness.observe(lab.nodes(), &statuses);
         lateness.take();
-        let counts = packet_counts(&lab.evidence()?.unwrap_or_default(), &statuses);
+        let total = lab.evidence()?.and_then(|evidence| evidence.packets);
+        let counts = DelayedPackets::new(total, statuses.iter().flatten());
 
         Ok(Self {
             lab,
@@ -173,7 +166,7 @@ impl LabHealthChecker {
         match stage {
             TestStage::Running => found.faults.retain(|record| !record.is_active),
             TestStage::Finished { advice } => {
-                let is_idle = self.has_delays && self.counts == self.first_counts;
+                let is_idle = self.has_delays && self.counts.is_unchanged_since(&self.first_counts);
                 found.idle_delays = is_idle.then_some(advice);
             }
         }
@@ -198,7 +191,7 @@ impl LabHealthChecker {
         let reported = std::mem::replace(&mut self.reported_gaps, gaps.len());
         let known = self.evidence.crossings.gaps.len();
         self.evidence = self.lab.evidence()?.unwrap_or_default();
-        self.counts = packet_counts(&self.evidence, &statuses);
+        self.counts = DelayedPackets::new(self.evidence.packets, statuses.iter().flatten());
         let crossings = self.evidence.crossings.gaps.iter().skip(known).cloned();
         let gaps = gaps
             .into_iter()

@@ -144,7 +144,7 @@ impl<'a> Job<'a> {
         }
         self.system.complete(&self.config.delays)?;
         self.prove()?;
-        let packets = self.delayed_packets()?;
+        let packets = self.system.target().delayed_packets()?;
         // Packets that were late before the test do not affect it.
         self.system.target().take_lateness_now();
         self.system.begin_test();

@@ -35,15 +35,34 @@ pub struct TrafficEvidence {
     pub packets: Option<u64>,
 }
 
-/// Returns the number of packets that have met an impairment, for each node that counts them.
-pub fn delayed_packets(statuses: &[Result<NodeStatus, String>]) -> Vec<u64> {
-    let counters = statuses
-        .iter()
-        .flatten()
-        .filter_map(|status| status.traffic);
-    counters
-        .map(|traffic| traffic.impaired + traffic.impaired_incoming)
-        .collect()
+/// The counts of delayed packets at one time.
+#[derive(Debug, Clone)]
+pub struct DelayedPackets {
+    /// The total of [`TrafficEvidence::packets`].
+    of_programs: Option<u64>,
+    /// The agents' counts, which include probes.
+    of_agents: Vec<u64>,
+}
+
+impl DelayedPackets {
+    pub fn new<'a>(total: Option<u64>, statuses: impl Iterator<Item = &'a NodeStatus>) -> Self {
+        let counters = statuses.filter_map(|status| status.traffic);
+        Self {
+            of_programs: total,
+            of_agents: counters
+                .map(|traffic| traffic.impaired + traffic.impaired_incoming)
+                .collect(),
+        }
+    }
+
+    /// Returns `true` if no packet was delayed since `earlier`. The agents' counts serve only if
+    /// a total is missing, as after a node has flushed its firewall.
+    pub fn is_unchanged_since(&self, earlier: &Self) -> bool {
+        match (earlier.of_programs, self.of_programs) {
+            (Some(before), Some(now)) => before == now,
+            _ => !earlier.of_agents.is_empty() && earlier.of_agents == self.of_agents,
+        }
+    }
 }
 
 #[derive(Default)]

@@ -21,7 +21,7 @@ use super::{
     UnresolvedDelays, follow_restarts,
 };
 use crate::effective_tcp::EffectiveTcpSettings;
-use crate::evidence::TrafficEvidence;
+use crate::evidence::{DelayedPackets, TrafficEvidence};
 use crate::lateness::{LatenessLedger, LatenessReport};
 use crate::link_counters::SharedLinks;
 use crate::membership::has_delays;
@@ -295,9 +295,15 @@ impl ConnectedTestbed {
         self.adapter.rules(&mut *self.testbed)
     }
 
-    /// Returns the number of packets that each node has delayed so far.
-    pub fn delayed_packets(&mut self) -> Result<Vec<u64>, TestbedError> {
-        Ok(crate::evidence::delayed_packets(&self.testbed.statuses()?))
+    /// Returns the counts of the packets that have been delayed so far.
+    pub fn delayed_packets(&mut self) -> Result<DelayedPackets, TestbedError> {
+        let total = self.evidence()?.and_then(|evidence| evidence.packets);
+        let statuses = match self.testbed.statuses() {
+            // The agents end with their containers, but the total outlasts them.
+            Err(_) if total.is_some() => Vec::new(),
+            statuses => statuses?,
+        };
+        Ok(DelayedPackets::new(total, statuses.iter().flatten()))
     }
 
     /// Returns the lateness that [`watch`](Self::watch) has seen since the last call.

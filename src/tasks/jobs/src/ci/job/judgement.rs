@@ -6,19 +6,9 @@ use crate::ci::CiError;
 use longhaul_compose::is_compose;
 use longhaul_core::message::Message;
 use longhaul_network::intended::{ActiveFault, FaultCommand};
-use longhaul_testbed::evidence::{FaultRecord, JobEvidence, judge};
+use longhaul_testbed::evidence::{DelayedPackets, FaultRecord, JobEvidence, judge};
 
 impl Job<'_> {
-    /// Returns counters that grow with the traffic between nodes. Those of the agents serve only if
-    /// there are no others, as they end with their containers.
-    pub(super) fn delayed_packets(&mut self) -> Result<Vec<u64>, CiError> {
-        let testbed = self.system.target();
-        match testbed.evidence()?.and_then(|evidence| evidence.packets) {
-            Some(total) => Ok(vec![total]),
-            None => Ok(testbed.delayed_packets()?),
-        }
-    }
-
     fn has_delays(&self) -> bool {
         let table = &self.config.delays.table;
         table.beyond_delay().is_some()
@@ -46,10 +36,9 @@ impl Job<'_> {
     }
 
     /// Reports the evidence, and returns the reasons why the test proves nothing.
-    pub(super) fn judge(&mut self, packets_before: &[u64]) -> Result<Vec<CiError>, CiError> {
-        let is_idle = self.has_delays()
-            && !packets_before.is_empty()
-            && packets_before == self.delayed_packets()?;
+    pub(super) fn judge(&mut self, before: &DelayedPackets) -> Result<Vec<CiError>, CiError> {
+        let now = self.system.target().delayed_packets()?;
+        let is_idle = self.has_delays() && now.is_unchanged_since(before);
         let evidence = JobEvidence {
             gaps: self.results.gaps.clone(),
             crashes: self.system.crashes().unwrap_or_default(),
