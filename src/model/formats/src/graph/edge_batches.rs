@@ -164,7 +164,11 @@ mod tests {
 <key id="d" attr.name="delay"><default>1ms</default></key></graphml>"#;
 
     fn outcome(batches: &EdgeBatches<'_>) -> Result<DelayMatrix, String> {
-        let mut latencies = LatencyParser::new(ReadOptions::default());
+        // The file has nested graphs, whose edges belong to no batch.
+        let mut latencies = LatencyParser::new(ReadOptions {
+            ignore_unsupported: true,
+            ..ReadOptions::default()
+        });
         let graph = graphml::read(batches, &mut latencies)
             .map_err(|(line, problem)| format!("{line}: {problem}"))?;
         collapse(

@@ -82,6 +82,16 @@ pub(crate) enum GraphProblem {
          \"10 Mbit\", or keep only the delays with `matrix convert --ignore-unsupported`"
     )]
     Bandwidth { key: String, value: String },
+    #[error(
+        "`{key}` of {place} would have no effect; give it to each edge, in GraphML as <data>, or \
+         drop it with `matrix convert --ignore-unsupported`"
+    )]
+    Misplaced { key: String, place: &'static str },
+    #[error(
+        "a nested or further `{0}` would be left out; write one graph of plain nodes and edges, or \
+         drop the rest with `matrix convert --ignore-unsupported`"
+    )]
+    Nested(String),
     #[error("there is no route from `{from}` to `{to}`; add edges that connect them")]
     NoWay { from: NodeName, to: NodeName },
     #[error("invalid value `{value}` for `{key}`; write 1 for true or 0 for false")]

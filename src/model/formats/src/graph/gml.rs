@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 
 use super::{
-    DIRECT, EdgeAttributeKind, ErrorAtLine, Graph, GraphProblem, IgnoredItemKind, LatencyParser,
-    RawEdge, Vertex, flag, label,
+    DEFAULTS, DIRECT, EdgeAttributeKind, ErrorAtLine, Graph, GraphProblem, IgnoredItemKind,
+    LatencyParser, RawEdge, Vertex, flag, label,
 };
 use crate::csv::delay_cell::excerpt;
 
@@ -98,13 +98,23 @@ pub(super) fn parse<'a>(
                 .comments
                 .extend(entry.value.text().map(Cow::into_owned)),
             "graphics" | "LabelGraphics" => {}
-            key if matches!(entry.value, GmlValue::List(_)) => {
-                graph.ignored.check(IgnoredItemKind::Element, key);
-            }
-            key => graph.ignored.check(IgnoredItemKind::GraphAttribute, key),
+            key => match &entry.value {
+                GmlValue::List(defaults) if DEFAULTS.contains(&key) => {
+                    check_graph_attributes(defaults, &mut graph);
+                }
+                GmlValue::List(_) => graph.ignored.check(IgnoredItemKind::Element, key),
+                _ => check_graph_attributes(std::slice::from_ref(entry), &mut graph),
+            },
         }
     }
     Ok(graph)
+}
+
+fn check_graph_attributes(list: &[GmlEntry<'_>], graph: &mut Graph<'_>) {
+    for (key, value) in attributes(list) {
+        let kind = IgnoredItemKind::GraphAttribute;
+        graph.ignored.check_value(kind, key, &value);
+    }
 }
 
 fn attribute<'a>(
@@ -200,11 +210,12 @@ impl<'a> GmlParser<'a, '_> {
         let id = required(list, line, "a node", "id")?;
         let label = label(&id, attribute(list, "label")?, attribute(list, "name")?);
         let ignored = &mut self.graph.ignored;
-        for GmlEntry { key, .. } in list {
-            if ["graph", "node", "edge"].contains(key) {
+        for GmlEntry { key, value, .. } in list {
+            if matches!(value, GmlValue::List(_)) && ["graph", "node", "edge"].contains(key) {
                 ignored.check(IgnoredItemKind::Element, key);
             }
-            ignored.check(IgnoredItemKind::NodeAttribute, key);
+            let text = value.text().unwrap_or_default();
+            ignored.check_value(IgnoredItemKind::NodeAttribute, key, &text);
             if label.as_ref().is_none_or(|label| *label == id) {
                 ignored.check(IgnoredItemKind::NodeName, key);
             }

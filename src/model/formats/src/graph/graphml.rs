@@ -164,14 +164,17 @@ impl<'a> GraphmlReader<'a> {
         for parent in [root, graph] {
             self.check(parent, IgnoredItemKind::GraphAttribute, ignored);
         }
-        for key in elements(root, "key").filter(|key| elements(*key, "default").count() > 0) {
+        for key in elements(root, "key") {
+            let Some(default) = elements(key, "default").next() else {
+                continue;
+            };
             let name = key.attribute("attr.name").or(key.attribute("id"));
             let kind = match key.attribute("for") {
                 Some("node") => IgnoredItemKind::NodeAttribute,
                 Some("graph" | "graphml") => IgnoredItemKind::GraphAttribute,
                 _ => IgnoredItemKind::EdgeAttribute,
             };
-            ignored.check(kind, name.unwrap_or_default());
+            ignored.check_value(kind, name.unwrap_or_default(), &trimmed(default));
         }
         if elements(root, "graph").count() > 1 {
             ignored.check(IgnoredItemKind::Element, "graph");
@@ -187,7 +190,8 @@ impl<'a> GraphmlReader<'a> {
                 && (EdgeAttributeKind::from_key(attribute.name()).is_some()
                     || is_bandwidth(attribute.name()))
             {
-                ignored.check(IgnoredItemKind::Element, &format!("{}=", attribute.name()));
+                let key = format!("{}=", attribute.name());
+                ignored.check_value(IgnoredItemKind::Element, &key, attribute.value());
             }
         }
         for child in element.children().filter(Node::is_element) {
@@ -196,7 +200,8 @@ impl<'a> GraphmlReader<'a> {
                 (_, "data") if child.first_element_child().is_some() => {}
                 (_, "data") => {
                     let id = child.attribute("key").unwrap_or_default();
-                    ignored.check(kind, self.keys.get(id).map_or(id, |(name, _)| name));
+                    let name = self.keys.get(id).map_or(id, |(name, _)| name);
+                    ignored.check_value(kind, name, child.text().unwrap_or_default());
                 }
                 (_, "desc")
                 | ("graphml", "key" | "graph")

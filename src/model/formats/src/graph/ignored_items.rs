@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::EdgeAttributeKind;
 use super::bandwidth::is_bandwidth;
+use super::{EdgeAttributeKind, GraphProblem};
 use crate::csv::delay_cell::excerpt;
+use crate::imported_network::ImportScope;
 use longhaul_sheet::{ColumnHeader, ColumnMeaning};
 
 /// Edge attribute names, in lowercase, that are never reported as ignored because they are either
@@ -27,6 +28,17 @@ const HARMLESS: [&str; 15] = [
     "colour",
 ];
 
+/// Names of elements, in lowercase, that hold further nodes or edges.
+const STRUCTURES: [&str; 5] = ["graph", "node", "edge", "hyperedge", "locator"];
+
+/// Beginnings of the words that mark a key as a statistic, and not as a setting.
+const STATISTICS: [&str; 10] = [
+    "avg", "average", "mean", "median", "min", "max", "std", "sum", "total", "diameter",
+];
+
+/// The graph attributes in which `NetworkX` stores the defaults of a GraphML file.
+pub(crate) const DEFAULTS: [&str; 2] = ["edge_default", "node_default"];
+
 /// Maximum number of names listed in one note.
 const MAX_NAMES: usize = 8;
 
@@ -44,6 +56,10 @@ pub(crate) struct IgnoredItems {
     /// The keys seen in each part of the graph, each with `true` if it must be reported. Cached
     /// because large files repeat a few keys.
     keys: BTreeMap<IgnoredItemKind, BTreeMap<String, bool>>,
+    /// The first element with nodes or edges, or the first delay, jitter or loss.
+    lost: Option<GraphProblem>,
+    /// The first rate, which a delay matrix does not need.
+    lost_rate: Option<GraphProblem>,
 }
 
 impl IgnoredItems {
@@ -54,6 +70,43 @@ impl IgnoredItems {
         if !keys.contains_key(key) {
             keys.insert(key.to_owned(), kind.could_depend_on(key));
         }
+        if kind == IgnoredItemKind::Element && STRUCTURES.contains(&key.to_lowercase().as_str()) {
+            self.lost
+                .get_or_insert_with(|| GraphProblem::Nested(excerpt(key)));
+        }
+    }
+
+    /// Like [`Self::check`], but also records a value that would have changed the network.
+    pub(crate) fn check_value(&mut self, kind: IgnoredItemKind, key: &str, value: &str) {
+        self.check(kind, key);
+        let place = match kind {
+            IgnoredItemKind::GraphAttribute => "the graph",
+            IgnoredItemKind::NodeAttribute => "a node",
+            IgnoredItemKind::Element => "an XML tag",
+            IgnoredItemKind::NodeName | IgnoredItemKind::EdgeAttribute => return,
+        };
+        let key = key.trim_end_matches('=');
+        if !is_above_zero(value) || is_statistic(key) {
+            return;
+        }
+
+        let first = if EdgeAttributeKind::from_key(key).is_some() {
+            &mut self.lost
+        } else if kind != IgnoredItemKind::NodeAttribute && is_bandwidth(key) {
+            &mut self.lost_rate
+        } else {
+            return;
+        };
+        first.get_or_insert_with(|| GraphProblem::Misplaced {
+            key: excerpt(key),
+            place,
+        });
+    }
+
+    /// Fails if the result would lack a part of the graph that `scope` includes.
+    pub(super) fn require_complete(&mut self, scope: ImportScope) -> Result<(), GraphProblem> {
+        let lost_rate = self.lost_rate.take().filter(|_| scope == ImportScope::All);
+        self.lost.take().or(lost_rate).map_or(Ok(()), Err)
     }
 
     /// Records ignored latency keys, which are always reported.
@@ -84,6 +137,20 @@ impl IgnoredItems {
     }
 }
 
+/// Returns `true` if `value` begins with a number above zero.
+fn is_above_zero(value: &str) -> bool {
+    let digits = value.trim_start().chars();
+    digits
+        .take_while(|c| c.is_ascii_digit() || *c == '.')
+        .any(|c| ('1'..='9').contains(&c))
+}
+
+fn is_statistic(key: &str) -> bool {
+    let lower = key.to_lowercase();
+    let mut words = lower.split(|c: char| !c.is_alphabetic());
+    words.any(|word| STATISTICS.iter().any(|stem| word.starts_with(stem)))
+}
+
 impl IgnoredItemKind {
     fn could_depend_on(self, key: &str) -> bool {
         let field = ColumnHeader::from_header(key, 0).field;
@@ -108,10 +175,9 @@ impl IgnoredItemKind {
 
     fn note(self, names: &str) -> String {
         match self {
-            Self::Element => format!(
-                "ignored elements: {names}; only the top-level nodes and edges of the first graph \
-                 are read"
-            ),
+            Self::Element => {
+                format!("ignored elements: {names}; only the graph's own nodes and edges are read")
+            }
             Self::GraphAttribute => format!(
                 "ignored graph attributes: {names}; each edge needs its own latency and unit"
             ),

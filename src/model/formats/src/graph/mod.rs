@@ -14,7 +14,7 @@ mod write;
 pub(super) use edges::RawEdge;
 pub(crate) use error::GraphProblem;
 pub(super) use graphml::{LineEnds, parse as parse_xml};
-pub(super) use ignored_items::IgnoredItemKind;
+pub(super) use ignored_items::{DEFAULTS, IgnoredItemKind};
 pub(super) use latency::{EdgeAttributeKind, LatencyKey, LatencyParser};
 pub use write::{to_gml, to_graphml};
 
@@ -132,6 +132,10 @@ fn build(
 ) -> Result<ImportedNetwork, ErrorAtLine> {
     if graph.vertices.len() > MAX_NODES {
         return Err((0, Problem::TooManyNodes));
+    }
+    if !latencies.ignores_unsupported() {
+        let checked = graph.ignored.require_complete(scope);
+        checked.map_err(|problem| (0, problem.into()))?;
     }
     if graph.edges.lacks_latencies() {
         return Err((0, GraphProblem::NoLatencies.into()));

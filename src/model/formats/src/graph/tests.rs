@@ -314,7 +314,7 @@ fn ignored_attributes_and_elements_are_reported() {
         (
             gml,
             "id 1",
-            "id 1 delay 5",
+            "id 1 delay 0",
             "ignored node attributes: `delay`",
         ),
         (
@@ -332,10 +332,16 @@ fn ignored_attributes_and_elements_are_reported() {
         (
             gml,
             "graph [",
-            "graph [ Edge [ source 0 ]",
-            "ignored elements: `Edge`",
+            "graph [ stats [ nodes 2 ]",
+            "ignored elements: `stats`",
         ),
-        (gml, "\n]", "\n] graph [ ]", "ignored elements: `graph`"),
+        (gml, "graph [", "graph [ avg_delay 5", "`avg_delay`"),
+        (
+            gml,
+            "graph [",
+            "graph [ loss 0.0",
+            "ignored graph attributes: `loss`",
+        ),
         (
             gml,
             "\n]",
@@ -344,26 +350,8 @@ fn ignored_attributes_and_elements_are_reported() {
         ),
         (
             PLAIN,
-            "</graph>",
-            "<hyperedge/></graph>",
-            "ignored elements: `hyperedge`",
-        ),
-        (
-            PLAIN,
-            "</graph>",
-            "</graph><graph/>",
-            "ignored elements: `graph`",
-        ),
-        (
-            PLAIN,
             "id='b'/>",
-            "id='b'><graph/></node>",
-            "ignored elements: `graph`",
-        ),
-        (
-            PLAIN,
-            "id='b'/>",
-            "id='b'><data key='d'>1</data></node>",
+            "id='b'><data key='d'>0</data></node>",
             "ignored node attributes: `delay`",
         ),
         (
@@ -372,7 +360,7 @@ fn ignored_attributes_and_elements_are_reported() {
             "<data key='cost'>1</data></edge>",
             "ignored edge attributes: `cost`",
         ),
-        (PLAIN, "<edge ", "<edge latency='9ms' ", "`latency=`"),
+        (PLAIN, "<edge ", "<edge latency='0ms' ", "`latency=`"),
     ] {
         assert!(text.contains(from));
         assert_eq!(read(text).unwrap().remarks(), [""; 0]);
@@ -381,6 +369,81 @@ fn ignored_attributes_and_elements_are_reported() {
             .remarks()
             .join("\n");
         assert!(notes.contains(note), "{to}: {notes}");
+    }
+}
+
+#[test]
+fn parts_that_would_change_the_network_are_refused() {
+    const JSON: &str = r#"{"graph": {}, "nodes": [{"id": "a"}, {"id": "b"}],
+        "links": [{"source": "a", "target": "b", "delay": "3 ms"}]}"#;
+    let gml = pair("latency_ms 10");
+    let gml = gml.as_str();
+    let lenient = ReadOptions {
+        ignore_unsupported: true,
+        ..ReadOptions::default()
+    };
+    for (text, from, to, expected) in [
+        (
+            gml,
+            "graph [",
+            "graph [ bandwidth \"1 Mbit\"",
+            "`bandwidth` of the graph",
+        ),
+        (
+            gml,
+            "graph [",
+            "graph [ packet_loss 0.1",
+            "`packet_loss` of the graph",
+        ),
+        (
+            gml,
+            "graph [",
+            "graph [ edge_default [ loss 0.1 ]",
+            "`loss` of the graph",
+        ),
+        (gml, "id 1", "id 1 delay 5", "`delay` of a node"),
+        (gml, "id 1", "id 1 graph [ ]", "further `graph`"),
+        (
+            gml,
+            "graph [",
+            "graph [ Edge [ source 0 ]",
+            "further `Edge`",
+        ),
+        (gml, "\n]", "\n] graph [ ]", "further `graph`"),
+        (
+            PLAIN,
+            "<node ",
+            "<data key='d'>1 ms</data><node ",
+            "`delay` of the graph",
+        ),
+        (
+            PLAIN,
+            "<edge ",
+            "<edge latency='9ms' ",
+            "`latency` of an XML tag",
+        ),
+        (
+            PLAIN,
+            "</graph>",
+            "<hyperedge/></graph>",
+            "further `hyperedge`",
+        ),
+        (PLAIN, "</graph>", "</graph><graph/>", "further `graph`"),
+        (
+            PLAIN,
+            "id='b'/>",
+            "id='b'><graph/></node>",
+            "further `graph`",
+        ),
+        (JSON, "{}", r#"{"jitter": "2 ms"}"#, "`jitter` of the graph"),
+    ] {
+        let import = |text: &str, options| crate::import("g", text.as_bytes(), options);
+        import(text, ReadOptions::default()).unwrap();
+
+        let changed = text.replacen(from, to, 1);
+        let error = import(&changed, ReadOptions::default()).unwrap_err();
+        assert!(error.to_string().contains(expected), "{to}: {error}");
+        import(&changed, lenient).unwrap();
     }
 }
 

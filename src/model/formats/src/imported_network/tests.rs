@@ -108,7 +108,7 @@ fn unread_quantities_are_named() {
             "host_bandwidth_up",
         ),
         (&GML.replace("host_bandwidth_up", "bandwidth"), "bandwidth"),
-        (&GML.replace("graph [", "graph [ bw 5"), "bw"),
+        (&GML.replace("graph [", "graph [ bw 0"), "bw"),
         (
             &NODE_LINK.replace("\"bw\"", "\"queue\": 5, \"bw\""),
             "queue",

@@ -5,7 +5,9 @@ use std::borrow::Cow;
 use super::ordered_value::OrderedJson;
 use super::unit_annotations::latency;
 use crate::error::Problem;
-use crate::graph::{Graph, GraphProblem, IgnoredItemKind, LatencyParser, RawEdge, Vertex, label};
+use crate::graph::{
+    DEFAULTS, Graph, GraphProblem, IgnoredItemKind, LatencyParser, RawEdge, Vertex, label,
+};
 
 /// Reads the output of `NetworkX`'s `node_link_data`, whose edges are under `links` before version
 /// 3.4 and under `edges` since.
@@ -21,7 +23,10 @@ pub(super) fn read<'a>(
         ..Graph::default()
     };
     if let Some(attributes) = json.get("graph") {
-        check_numbers(attributes, IgnoredItemKind::GraphAttribute, &mut graph);
+        let defaults = DEFAULTS.iter().filter_map(|key| attributes.get(key));
+        for object in defaults.chain([attributes]) {
+            check_numbers(object, IgnoredItemKind::GraphAttribute, &mut graph);
+        }
     }
     for (index, node) in nodes.elements().iter().enumerate() {
         // Without ids, as in D3 graphs, edges refer to nodes by index.
@@ -82,11 +87,12 @@ fn attributes(object: &OrderedJson) -> impl Iterator<Item = (&str, Cow<'_, str>)
 /// Records the numbers of `object` that are not read. Its strings may be annotations such as a
 /// unit.
 fn check_numbers(object: &OrderedJson, kind: IgnoredItemKind, graph: &mut Graph<'_>) {
-    for (key, _) in object
+    for (key, value) in object
         .entries()
         .iter()
         .filter(|(_, value)| value.is_amount())
     {
-        graph.ignored.check(kind, key);
+        let text = value.scalar().unwrap_or_default();
+        graph.ignored.check_value(kind, key, &text);
     }
 }

@@ -45,6 +45,9 @@ const OTHER_KEYS: [&str; 4] = ["interface", "mac", "ipv4", "ipv6"];
 /// Link and endpoint keys with free-form content.
 const FREE_KEYS: [&str; 2] = ["vars", "labels"];
 
+/// The default MTU of a lab, in bytes.
+const LAB_MTU: u32 = 1_500;
+
 /// Pseudo-nodes in the short link syntax that lead out of the lab.
 const OUTSIDE: [&str; 5] = ["host", "mgmt-net", "macvlan", "vxlan", "dummy"];
 
@@ -103,6 +106,8 @@ struct LinkDocument {
     endpoints: Vec<EndpointDocument>,
     #[serde(default)]
     netem: Option<Vec<Option<NetemSettings>>>,
+    /// In bytes; 0 means containerlab's default.
+    mtu: Option<u32>,
     #[serde(flatten)]
     other: UnknownFields,
 }
@@ -219,6 +224,7 @@ pub(super) fn parse(text: &str) -> Result<Topology, ErrorAtLine> {
         unread: document.unread(),
         has_netem: false,
         has_bare_end: false,
+        mtus: BTreeMap::new(),
     };
     for link in &document.links {
         let line = line(link.spot);
@@ -250,6 +256,12 @@ pub(super) fn parse(text: &str) -> Result<Topology, ErrorAtLine> {
             "ignored {links} leading out of the topology, such as the `{kind}` link in line {line}"
         ));
     }
+    if let Some((mtu, line)) = reader.mtus.first_key_value() {
+        remarks.push(format!(
+            "ignored `mtu: {mtu}` in line {line}; all links of a lab have one MTU, which is \
+             {LAB_MTU} unless you pass --mtu"
+        ));
+    }
     remarks.extend(unread_note(reader.unread));
     Ok(Topology {
         names: reader.node_table.names,
@@ -257,6 +269,7 @@ pub(super) fn parse(text: &str) -> Result<Topology, ErrorAtLine> {
         links: reader.links,
         jitter: JitterShape::Uniform,
         routing: Routing::FewestLinks,
+        small_mtu: reader.mtus.pop_first().filter(|(mtu, _)| *mtu < LAB_MTU),
         comments,
         remarks,
     })
@@ -357,6 +370,8 @@ struct ContainerlabReader<'a> {
     /// True if some endpoint has no `netem`, in which case the author may have meant a shell
     /// command to delay it.
     has_bare_end: bool,
+    /// The MTUs that differ from a lab's, each with its first line.
+    mtus: BTreeMap<u32, u64>,
 }
 
 impl ContainerlabReader<'_> {
@@ -390,6 +405,9 @@ impl ContainerlabReader<'_> {
                 return Ok(());
             }
         };
+        if let Some(mtu) = document.mtu.filter(|mtu| ![0, LAB_MTU].contains(mtu)) {
+            self.mtus.entry(mtu).or_insert(line);
+        }
         for (side, (end, from, to)) in [(a, from, to), (b, to, from)].into_iter().enumerate() {
             let listed = entries.get(side).copied().flatten();
             self.has_netem |= listed.is_some() || end.0.netem.is_some();

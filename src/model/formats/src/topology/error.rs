@@ -30,6 +30,11 @@ pub(crate) enum TopologyProblem {
          command or give every link a `netem`, in a copy of the file"
     )]
     ShapingCommand,
+    #[error(
+        "`mtu: {0}` would have no effect, because all links of a lab have one MTU; remove it from \
+         a copy of the file, and pass --mtu to `lab up`"
+    )]
+    SmallMtu(u32),
     #[error("a link needs two endpoints, but this one has {0}")]
     Endpoints(usize),
     #[error("`netem` has {0} entries; write at most one for each of the two endpoints")]

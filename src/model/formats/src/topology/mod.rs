@@ -40,6 +40,8 @@ struct Topology {
     links: Vec<Link>,
     jitter: JitterShape,
     routing: Routing,
+    /// The lowest MTU of a link and its line, if a lab would let larger packets pass.
+    small_mtu: Option<(u32, u64)>,
     comments: Vec<String>,
     remarks: Vec<String>,
 }
@@ -208,6 +210,9 @@ impl Topology {
 
     /// Builds the paths of a topology that does not change.
     fn paths(&self, routes: &Routes) -> Result<TopologyPaths, ErrorAtLine> {
+        if let Some((mtu, line)) = self.small_mtu {
+            return Err((line, TopologyProblem::SmallMtu(mtu).into()));
+        }
         let note = self.check_components(&self.unreachable(routes))?;
         let mut paths = self.resolved(routes)?;
         if let Some(note) = note {

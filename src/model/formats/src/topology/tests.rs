@@ -119,7 +119,12 @@ fn ignored_keys_and_elements_are_reported() {
             "netem: {delay: 5ms}",
             "`netem` of a node",
         ),
-        (LAB, "type: veth", "mtu: 1400", "`mtu` of a link"),
+        (
+            LAB,
+            "type: veth",
+            "mtu: 9500",
+            "ignored `mtu: 9500` in line",
+        ),
         (EXPERIMENT, "jitter='3'", "jiter='3'", "`jiter` of <link>"),
         (
             EXPERIMENT,
@@ -156,6 +161,19 @@ fn ignored_keys_and_elements_are_reported() {
         let notes = read_paths(text).unwrap().matrix.remarks().join("\n");
         assert!(!notes.contains("ignored settings"), "{notes}");
     }
+}
+
+#[test]
+fn link_with_a_lower_mtu_than_a_lab_is_refused() {
+    let with_mtu = |mtu: u32| read_paths(&LAB.replacen("type: veth", &format!("mtu: {mtu}"), 1));
+    let error = with_mtu(1_400).unwrap_err().to_string();
+    assert!(
+        error.contains("`mtu: 1400` would have no effect"),
+        "{error}"
+    );
+
+    let remarks = with_mtu(1_500).unwrap().matrix.remarks().join("\n");
+    assert!(!remarks.contains("mtu"), "{remarks}");
 }
 
 #[test]

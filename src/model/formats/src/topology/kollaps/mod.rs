@@ -188,6 +188,7 @@ impl<'a, 'input> KollapsReader<'a, 'input> {
             links,
             jitter: JitterShape::Normal,
             routing,
+            small_mtu: None,
             comments,
             remarks,
         })
