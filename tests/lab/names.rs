@@ -18,6 +18,24 @@ topologies: [{name: two, matrix: net.csv}]\nstrategies: [{name: one}]\nrepetitio
 programs:\n  duration: 1s\n  prepare: [{on: a, run: 'sh check', files: [check]}]
   load: [{on: a, run: 'cat metric', files: [metric]}]\n  metrics: [{name: any, what: a number}]\n";
 
+#[test]
+fn plan_refuses_a_node_whose_name_resolves_to_another() {
+    skip_without_namespaces!();
+    let user = User::all().pop().unwrap();
+    user.write("net.csv", ",a,db,DB\na,0,1,1\ndb,1,0,1\nDB,1,1,0\n");
+    user.write("plan.yaml", PLAN);
+    user.write("check", "");
+    user.write("metric", "");
+
+    for command in [
+        &["run", "plan.yaml"][..],
+        &["lab", "up", "net.csv", "--detach"],
+    ] {
+        let message = user.fail(command, 2);
+        assert!(message.contains("could not reach node `DB`"), "{message}");
+    }
+}
+
 /// Replaces `/etc` by a copy of its readable files, which the test can change.
 const COPY_ETC: &str = "mkdir etc; cp -a /etc/. etc 2> /dev/null; set -e; mount --bind etc /etc";
 

@@ -32,6 +32,7 @@ fn start_rejects_invalid_configuration() {
         (pair().file("net.csv"), "exactly one of"),
         (builder().nodes(["a"]), "2 to 1000 nodes, got 1"),
         (builder().nodes(["a", "a"]), "`a`"),
+        (builder().nodes(["db", "DB"]), "could not reach node `DB`"),
         (builder().file("missing.csv"), "missing.csv"),
         (builder().yaml(&misspelt), "inline.yaml:4"),
         (builder().yaml(&programs), "Node::command"),
