@@ -1,11 +1,12 @@
 //! Tests of the programs that a lab file starts on its nodes.
 
 use longhaul_harness::namespaces::run_on_private_host;
+use longhaul_harness::skip_without_namespaces;
 use serde_json::Value;
 
 use super::host::{Host, eventually};
 use super::results::unchanged;
-use super::user::User;
+use super::user::{User, describe};
 
 const MATRIX: &str = ",a,b\na,0,20\nb,20,0\n";
 
@@ -84,6 +85,55 @@ fn programs_start_and_stop_with_lab() {
             unchanged(&user, &host);
         }
     });
+}
+
+#[test]
+fn server_that_exits_with_zero_fails_status_and_verify() {
+    skip_without_namespaces!();
+    let user = User::all().pop().unwrap();
+    user.write("net.csv", MATRIX);
+    // The server ends once its node has received a ping or a probe.
+    user.write(
+        "lab.yaml",
+        r#"apiVersion: longhaul/v1
+matrix: net.csv
+programs:
+  start:
+    - name: web
+      on: a
+      ready: {log: up}
+      shell: true
+      run: |
+        echoes() { awk '/^Icmp: [0-9]/ { print $2 }' /proc/net/snmp; }
+        before=$(echoes)
+        echo up
+        while [ "$(echoes)" = "$before" ]; do sleep 0.05; done
+"#,
+    );
+    let crash = "program `web` on `a` has ended with exit code 0";
+    let assert_crash = |arguments: &[&str]| {
+        let output = user.run(arguments);
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(
+            output.status.code() == Some(1) && text.contains(crash) && !text.contains("PASS"),
+            "{}",
+            describe(&output)
+        );
+    };
+
+    assert_crash(&["verify", "lab.yaml", "--probes=100", "--interval=50ms"]);
+
+    user.succeed(&["lab", "up", "lab.yaml", "--detach"]);
+    user.succeed(&["status"]);
+    user.succeed(&["lab", "exec", "b", "--", "ping", "-c1", "a"]);
+    eventually("the server has ended", || {
+        listed(&user)[0]["crashed"] == true
+    });
+    assert_crash(&["status"]);
+    assert_crash(&["lab", "verify", "lab.yaml"]);
+    user.succeed(&["lab", "restart", "web"]);
+    user.succeed(&["status"]);
+    user.succeed(&["lab", "down"]);
 }
 
 #[test]

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use super::job_evidence::FaultNotice;
+use super::program_control::{ProgramStatus, RecoveryState};
 use super::{Lab, find_running, folder, program_control};
 use longhaul_core::message::results;
+use longhaul_core::sanitize::shown_path;
 use longhaul_network::intended::LookupNode;
 use longhaul_network::intended::Mtu;
 use longhaul_testbed::evidence::TrafficEvidence;
@@ -107,13 +109,8 @@ impl TestbedAdapter for LabAdapter {
 
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
         let failures: Vec<String> = program_control::list(&self.name)?
-            .into_iter()
-            .filter(|program| program.state == program_control::ProgramState::Ended)
-            .filter_map(|program_control::ProgramStatus { program: name, node, exit_code, .. }| {
-                let code = exit_code.filter(|code| *code != 0)?;
-                let remedy = longhaul_core::remedy::for_exit_code(code);
-                Some(format!("program `{name}` on `{node}` has ended with exit code {code}{remedy}; see `longhaul lab programs`"))
-            })
+            .iter()
+            .filter_map(program_failure)
             .collect();
         Ok(AdapterStatus {
             has_failed: !failures.is_empty(),
@@ -125,6 +122,26 @@ impl TestbedAdapter for LabAdapter {
     fn fault_witness(&mut self) -> Option<&mut dyn FaultWitness> {
         Some(self)
     }
+}
+
+/// Describes a program that should be running, and is not.
+fn program_failure(status: &ProgramStatus) -> Option<String> {
+    let failure = match status.exit_code {
+        Some(code) if status.crashed => {
+            let remedy = longhaul_core::remedy::for_exit_code(code);
+            format!("has ended with exit code {code}{remedy}")
+        }
+        _ if status.recovery == Some(RecoveryState::Failing) => {
+            "has failed, and did not recover when restarted".to_owned()
+        }
+        _ => return None,
+    };
+    Some(format!(
+        "program `{}` on `{}` {failure}; see {}",
+        status.program,
+        status.node,
+        shown_path(&status.log)
+    ))
 }
 
 impl FaultWitness for LabAdapter {

@@ -207,6 +207,9 @@ pub struct ProgramStatus {
     #[serde(rename = "exitCode")]
     pub exit_code: Option<i32>,
     pub state: ProgramState,
+    /// True if the program has ended by itself, although it must not.
+    #[serde(default)]
+    pub crashed: bool,
     /// The number of restarts after a failure, if there were any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restarts: Option<usize>,

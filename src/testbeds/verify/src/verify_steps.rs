@@ -95,7 +95,8 @@ pub fn verify<E: From<TestbedError>>(
     }))
 }
 
-/// Fails the verdict for the networks and nodes that the probes have left out, and returns notes.
+/// Fails the verdict for the networks and nodes that the probes have left out, and for crashed
+/// programs. Returns notes.
 pub(super) fn check_surroundings(
     testbed: &mut ConnectedTestbed,
     intended: &IntendedNetwork,
@@ -126,6 +127,16 @@ pub(super) fn check_surroundings(
     for (node, why) in status.absent {
         outcome.comparison.verdict = Verdict::Fail;
         notes.push(Message::failure(format!("missing: `{node}`: {why}")));
+    }
+    // On one machine, the failures are those of a lab's programs, which no probe shows.
+    if status.has_failed && testbed.is_local() {
+        outcome.comparison.verdict = Verdict::Fail;
+        notes.extend(
+            status
+                .kept
+                .into_iter()
+                .map(|line| Message::failure(line.text)),
+        );
     }
     Ok(notes)
 }

@@ -323,6 +323,11 @@ impl ConnectedTestbed {
         self.take_lateness()
     }
 
+    /// Returns `true` if all nodes run on this machine.
+    pub fn is_local(&self) -> bool {
+        self.facts.is_local
+    }
+
     /// Returns `true` if the network between the nodes may have a latency of its own.
     pub fn has_real_network(&self) -> bool {
         self.facts.has_real_network

@@ -410,6 +410,8 @@ impl LabFileSupervisor<'_> {
                     log: environment.log(&service.command, node),
                     exit_code: exit_code.or((state == ProgramState::Killed).then_some(KILLED)),
                     state,
+                    crashed: state == ProgramState::Ended
+                        && exit_code.is_some_and(|code| service.is_crash(code)),
                     restarts: self
                         .processes
                         .restarts
