@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use super::report::require_invariants;
+use super::report::judge_run;
 use longhaul_console::output;
 use longhaul_core::message::Message;
 use longhaul_core::shell_quoting::quoted;
@@ -57,7 +57,7 @@ pub(super) fn run(args: &MergeArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     )?;
     output::print(out, answer)?;
     if summary.missing.is_empty() {
-        return require_invariants(&args.output, ExitCode::SUCCESS, out);
+        return judge_run(&args.output, ExitCode::SUCCESS, out);
     }
     let left = trials_left(&summary, &args.output)?;
     if left > 0 {
@@ -69,7 +69,7 @@ pub(super) fn run(args: &MergeArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
             resume_command(&args.output)
         )?;
     }
-    require_invariants(&args.output, ExitCode::from(1), out)
+    judge_run(&args.output, ExitCode::from(1), out)
 }
 
 /// Returns the number of missing trials. A violation is a result, as is any failure in virtual

@@ -155,22 +155,29 @@ pub(super) fn conclude(
     Ok(report.answer())
 }
 
-/// Names the invariants that the run in `folder` violates. Returns `code`, or 1 in place of 0 if
-/// there are any.
-pub(super) fn require_invariants(
+/// Names the failures of the run in `folder` as a whole: violated invariants and unused delays.
+/// Returns `code`, or 1 in place of 0 if there are any.
+pub(super) fn judge_run(
     folder: &Path,
     code: ExitCode,
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
     let (directory, description) = RunDirectory::existing(folder)?;
-    let violated = report::violated_invariants(&directory, &description)?;
-    let lines = violated
+    let mut failures = report::violated_invariants(&directory, &description)?;
+    if report::has_unused_delays(&directory, &description)? {
+        failures.push(
+            "no packet was delayed in any trial; let the load reach its server by the name of \
+             another node, not by localhost"
+                .to_owned(),
+        );
+    }
+    let lines = failures
         .iter()
         .map(|text| Message::failure(format!("FAIL: {text}")));
     output::print(out, lines)?;
 
     Ok(if code == ExitCode::SUCCESS {
-        yes_or_no(violated.is_empty())
+        yes_or_no(failures.is_empty())
     } else {
         code
     })

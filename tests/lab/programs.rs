@@ -512,6 +512,41 @@ claims: [{says: no error, metric: e, of: web, atMost: 0, invariant: true}]
 }
 
 #[test]
+fn run_fails_if_all_loads_bypass_the_network() {
+    const PLAN: &str = r#"strategies:
+  - {name: local, parameters: {host: 127.0.0.1}}
+  - {name: other, parameters: {host: HOST}}
+programs:
+  duration: 1s
+  start: [{name: web, run: "python3 -m http.server 8000 --bind 0.0.0.0", ready: {port: 8000}}]
+  load: [{on: a, run: "curl -4 -fsS -o /dev/null http://{host}:8000/"}]
+  check: {run: "true"}
+"#;
+    longhaul_harness::skip_without_namespaces!();
+    let user = &User::all()[0];
+    user.write("net.csv", MATRIX);
+    for (host, options, code) in [
+        ("localhost", &["--output=void"][..], 1),
+        ("b", &["--output=sound"], 0),
+        ("b", &["--output=control", "--only=local"], 0),
+    ] {
+        user.write(
+            "plan.yaml",
+            &format!("{HEAD}{}", PLAN.replace("HOST", host)),
+        );
+        let output = user.run(&[&["run", "plan.yaml", "--quiet"], options].concat());
+
+        let printed = describe(&output);
+        assert_eq!(output.status.code(), Some(code), "{printed}");
+        assert_eq!(
+            printed.contains("FAIL: no packet was delayed"),
+            code == 1,
+            "{printed}"
+        );
+    }
+}
+
+#[test]
 fn last_row_without_a_newline_counts_unless_its_writer_was_killed() {
     const PLAN: &str = r#"strategies: [{name: web}]
 programs:

@@ -242,7 +242,7 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
         }
     }
 
-    let code = super::report::require_invariants(session.folder(), code, out)?;
+    let code = super::report::judge_run(session.folder(), code, out)?;
     if args.until_failure && code == ExitCode::SUCCESS {
         output::print(out, [Message::result("no trial failed")])?;
     }

@@ -36,6 +36,8 @@ pub struct TrialOutcome {
 pub enum CaveatSubject {
     /// Packets left the delay line late. Brief reports omit this unless it limits a verdict.
     LatePackets,
+    /// No packet met the delays between clients and servers. A run fails if all trials have this.
+    UnusedDelays,
     /// Verdicts on the metric repeat the finding, such as `is 0 because no row matches`.
     Metric { name: String, finding: String },
 }

@@ -30,7 +30,7 @@ use std::path::PathBuf;
 use self::events::TimelineEvent;
 use self::history::ConsistencyCheck;
 use self::metric_definition::MetricDefinition;
-use self::node_command::{NodeCommand, ReadinessCheck};
+use self::node_command::{NodeCommand, ReadinessCheck, ReadyCondition};
 use self::random_faults::FaultLimits;
 use longhaul_core::units::{Moment, Span};
 use longhaul_experiment::trial_outcome::MetricSpec;
@@ -81,6 +81,12 @@ struct LongRunningProgram {
 }
 
 impl LongRunningProgram {
+    /// Returns `true` if the program is ready once it listens on a port.
+    fn listens(&self) -> bool {
+        let condition = self.readiness.as_ref().map(|ready| &ready.condition);
+        matches!(condition, Some(ReadyCondition::Port(_)))
+    }
+
     /// Returns `true` if the program must not end by itself with this exit code. One without a
     /// readiness check that exits with 0 is a job, and not a server.
     fn is_crash(&self, code: i32) -> bool {

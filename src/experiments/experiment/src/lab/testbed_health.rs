@@ -26,6 +26,8 @@ const NEGLIGIBLE_LATENESS_MICROS: u64 = 1_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct EmulationCounters {
     pub(crate) packets: u64,
+    /// Number of packets that met an impairment, including those that it dropped.
+    pub(crate) impaired: u64,
     /// Number of packets dropped unintentionally; `None` if the emulation cannot distinguish them
     /// from configured loss.
     pub(crate) dropped: Option<u64>,
@@ -49,6 +51,7 @@ impl EmulationCounters {
     pub(crate) fn since(self, before: Self) -> Self {
         Self {
             packets: increase(self.packets, before.packets),
+            impaired: increase(self.impaired, before.impaired),
             dropped: self
                 .dropped
                 .zip(before.dropped)
@@ -77,6 +80,7 @@ impl EmulationCounters {
     pub(crate) fn and(self, other: Self) -> Self {
         Self {
             packets: self.packets + other.packets,
+            impaired: self.impaired + other.impaired,
             dropped: self.dropped.zip(other.dropped).map(|(a, b)| a + b),
             late: self.late + other.late,
             late_micros: self.late_micros + other.late_micros,
@@ -163,6 +167,14 @@ impl TableRow for EventTimingRow {
 }
 
 impl TestbedHealth {
+    /// Adds a caveat to a trial that should have used the network, if no packet did.
+    pub fn expect_traffic(&self, outcome: &mut TrialOutcome) {
+        if self.emulation.packets == 0 && self.emulation.impaired == 0 {
+            let text = "No packet was delayed, so the network had no effect on the results.";
+            outcome.add_caveat(CaveatSubject::UnusedDelays, text.to_owned());
+        }
+    }
+
     /// Adds these measurements to `outcome` as tables and caveats.
     ///
     /// `requests` holds how late each request was sent, or `None` if it was not sent. `within` is

@@ -368,6 +368,7 @@ fn emulation(status: &NodeStatus) -> EmulationCounters {
     let traffic = status.traffic.unwrap_or_default();
     EmulationCounters {
         packets: traffic.packets,
+        impaired: traffic.impaired,
         dropped: (!traffic.drops_unknown).then_some(traffic.dropped),
         late: traffic.late,
         late_micros: status.lateness.total_micros,

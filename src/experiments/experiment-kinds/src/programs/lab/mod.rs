@@ -35,7 +35,7 @@ use super::node_command::{ReadyCondition, TRIAL_NAMES};
 use longhaul_core::host_info::monotonic_ns;
 use longhaul_core::random::below;
 use longhaul_core::topology::NodeIndex;
-use longhaul_core::units::{Moment, Span};
+use longhaul_core::units::{Delay, Moment, Span};
 use longhaul_experiment::kind_traits::{RealProcessScenario, Trial};
 use longhaul_experiment::lab::InterruptedError;
 use longhaul_experiment::lab::fault_tables::{OperationOutcome, OperationRow, RestartRow};
@@ -46,6 +46,7 @@ use longhaul_experiment::program_failure::{Failure, FailureKind, ProgramFailure,
 use longhaul_experiment::result_table::{FixedDecimals, TableRow};
 use longhaul_experiment::time_scale::TimeScale;
 use longhaul_experiment::trial_outcome::TrialOutcome;
+use longhaul_matrix::DelayMatrix;
 use longhaul_netns::program::DOMAIN_VARIABLE;
 use longhaul_uml::skewed_clocks;
 
@@ -91,11 +92,33 @@ impl ProgramsScenario {
             .collect();
         let environment = TrialEnvironment::new(self, &parameters, names, &lab)?;
         let mut outcome = TrialRun::new(self, trial).run(&environment, &mut lab)?;
+        let expects_traffic = self.has_distant_server(&environment, &trial.topology.matrix);
         // Stops the supervisors on remote nodes.
         drop(environment);
-        lab.conduct()?
-            .note(&mut outcome, &[], self.duration, TimeScale::ONE);
+        let health = lab.conduct()?;
+        if expects_traffic {
+            health.expect_traffic(&mut outcome);
+        }
+        health.note(&mut outcome, &[], self.duration, TimeScale::ONE);
         Ok(outcome)
+    }
+
+    /// Returns `true` if a delay lies between a load and a program that must listen on a port.
+    fn has_distant_server(&self, environment: &TrialEnvironment, matrix: &DelayMatrix) -> bool {
+        let adapters = self.workload.iter().map(|workload| &workload.adapter);
+        let clients: Vec<NodeIndex> = adapters
+            .chain(&self.load)
+            .flat_map(|command| environment.nodes_of(command))
+            .collect();
+        self.start
+            .iter()
+            .filter(|program| program.listens())
+            .flat_map(|program| environment.nodes_of(&program.command))
+            .any(|server| {
+                clients
+                    .iter()
+                    .any(|&client| client != server && matrix.delay(client, server) > Delay::ZERO)
+            })
     }
 }
 
