@@ -11,10 +11,9 @@ service() { # NAME REGION OPTION...
 }
 idle=("${image[@]}" /bin/busybox sleep 1000)
 probe=(/bin/busybox ping -c 1 -W 20 10.89.7.100)
-# Podman would choose another hardware address at each start, which peers take a while to learn.
-[ "$engine" = docker ] || mac=(--mac-address 02:00:00:00:00:64)
-service db us --detach --ip 10.89.7.100 "${mac[@]}" "${idle[@]}"
+service db us --detach --ip 10.89.7.100 "${idle[@]}"
 service api eu --detach "${image[@]}" /bin/busybox ping -i 0.05 10.89.7.100
+api=$($engine inspect --format '{{.State.Pid}}' api)
 $engine run --detach --name proxy --stop-timeout 0 --network container:api --label com.docker.compose.project=shop "${idle[@]}"
 "$LONGHAUL" apply --compose compose.yaml --project shop regions.csv --split-rtt halves > said 2>&1 &
 apply=$!
@@ -22,6 +21,8 @@ until grep -q Ctrl-C said; do kill -0 $apply; sleep 0.1; done
 {
     $engine stop --time 0 db
     $engine start db
+    # The kernel drops the packets that wait for an ARP request from the time when `db` was down.
+    nsenter --target "$api" --net ip neighbour flush all
     $engine exec api "${probe[@]}"
     service web eu --detach "${idle[@]}"
     $engine exec web "${probe[@]}"

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use longhaul_harness::scheduling::line_policy;
 use longhaul_harness::{skip_without_namespaces, wait_until};
+use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getsid};
 use serde_json::Value;
@@ -66,7 +67,9 @@ fn signal_lines(user: &User, signal: Signal) {
         let [command, name] = ["cmdline", "comm"]
             .map(|file| std::fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default());
         if command.contains("agent-session") || name == "lh-line\n" {
-            kill(Pid::from_raw(pid), signal).unwrap();
+            // The processes of an earlier lab may just be exiting.
+            let sent = kill(Pid::from_raw(pid), signal);
+            assert!(matches!(sent, Ok(()) | Err(Errno::ESRCH)), "{sent:?}");
         }
     }
 }
