@@ -2,8 +2,10 @@
 
 use std::sync::mpsc::channel;
 
+use super::agent_upgrade::SessionStarter;
 use super::local_namespaces::LocalNamespaces;
 use super::recovery::NodeRecovery;
+use super::session::Session;
 use super::{HostConnection, HostTestbed, node_list};
 use crate::inventory::Inventory;
 use longhaul_agent::request_failure::{FailureCode, RequestFailure};
@@ -70,19 +72,22 @@ impl HostTestbed {
         self.start_logins();
         Ok(())
     }
+}
 
-    /// Corrects the reason of a pod's agent, which ends as after `longhaul panic` whenever its pod
-    /// stops.
-    pub(super) fn explain_pod_loss(&self, loss: NodeLoss) -> NodeLoss {
-        if self.starter.ssh.is_exec() && loss.kind == LossKind::Stopped {
+impl SessionStarter {
+    /// Reaps a session that has ended, and returns the reason. The agent of a pod ends as after
+    /// `longhaul panic` whenever its pod stops.
+    pub(super) fn reap(&self, session: Session) -> NodeLoss {
+        let loss = session.remove();
+        if self.ssh.is_exec() && loss.kind == LossKind::Stopped {
             return POD_STOPPED.to_owned().into();
         }
         loss
     }
 
-    /// Does the same for a request that was under way.
-    pub(super) fn explain_pod_failure(&self, failure: RequestFailure) -> RequestFailure {
-        if self.starter.ssh.is_exec() && failure.code == FailureCode::Stopped {
+    /// Corrects the same reason in the failure of a request.
+    pub(super) fn explain(&self, failure: RequestFailure) -> RequestFailure {
+        if self.ssh.is_exec() && failure.code == FailureCode::Stopped {
             return POD_STOPPED.into();
         }
         failure

@@ -47,6 +47,10 @@ impl HostTestbed {
             .map(|(answer, node)| {
                 let answer = answer.map_err(HandshakeError::Failed)?;
                 self.note_clock(*node, &answer);
+                if let Ok(failure) = longhaul_core::json::from_ref(&answer.value["failed"]) {
+                    let RequestFailure { message, .. } = self.starter.explain(failure);
+                    return Err(HandshakeError::Failed(message));
+                }
                 read(answer.value).inspect(|hello| self.log_handshake(*node, hello))
             })
             .collect())
@@ -156,7 +160,7 @@ impl HostTestbed {
 
     fn read(&self, answer: TimedResponse) -> Result<Response, String> {
         match longhaul_core::json::from_value(answer.value) {
-            Ok(Response::Failed(why)) => Ok(Response::Failed(self.explain_pod_failure(why))),
+            Ok(Response::Failed(why)) => Ok(Response::Failed(self.starter.explain(why))),
             Ok(response) => Ok(response),
             Err(error) => Err(format!("cannot parse the response of the agent: {error}")),
         }
@@ -164,9 +168,6 @@ impl HostTestbed {
 }
 
 fn read(mut answer: Value) -> Result<Handshake, HandshakeError> {
-    if let Ok(RequestFailure { message, .. }) = longhaul_core::json::from_ref(&answer["failed"]) {
-        return Err(HandshakeError::Failed(message));
-    }
     if answer["hello"]["protocol"] != PROTOCOL {
         return Err(HandshakeError::OtherProtocol);
     }

@@ -304,7 +304,7 @@ impl HostTestbed {
     fn remove(&mut self, node: NodeIndex) -> String {
         let placeholder = HostConnection::Lost(NodeLoss::default());
         let loss = match std::mem::replace(&mut self.connections[node], placeholder) {
-            HostConnection::Up(session) => self.explain_pod_loss(session.remove()),
+            HostConnection::Up(session) => self.starter.reap(session),
             HostConnection::Lost(loss) => loss,
         };
         self.connections[node] = HostConnection::Lost(loss.clone());

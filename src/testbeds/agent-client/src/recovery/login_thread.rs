@@ -87,7 +87,7 @@ impl RepeatedLogin {
     }
 
     fn fail(&self, mut loss: NodeLoss) {
-        // The agent of a pod ends as after `longhaul panic` whenever its pod stops.
+        // The causes that ssh tells apart, and their pauses, do not apply to pods.
         if self.starter.ssh.is_exec() {
             loss.kind = LossKind::Other;
         }
@@ -112,7 +112,7 @@ impl RepeatedLogin {
                 silent.session.wait_until(Instant::now());
                 self.fail(NodeLoss::new(LossKind::Down, "it stays silent".to_owned()));
             }
-            Err(RecvTimeoutError::Disconnected) => self.fail(silent.session.remove()),
+            Err(RecvTimeoutError::Disconnected) => self.fail(self.starter.reap(silent.session)),
         }
         None
     }
@@ -158,7 +158,7 @@ impl RepeatedLogin {
             return Ok(first);
         }
 
-        let loss = first.session.remove();
+        let loss = self.starter.reap(first.session);
         // A host that was down at the start has not received the agent.
         if self.starter.push.copies_first() && loss.kind == LossKind::Other {
             let SessionStarter {
