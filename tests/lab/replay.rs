@@ -728,6 +728,40 @@ fn replay_without_measurement_needs_no_writable_directory() {
 }
 
 #[test]
+fn replay_ends_once_one_node_refuses_its_probes() {
+    skip_without_namespaces!();
+    let user = &User::all()[0];
+    lab(user);
+    let is_agent_of_n3 = |pid: &i32| {
+        let line = std::fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+        line.contains("agent-session") && line.replace('\0', " ").contains("--node 2 ")
+    };
+    let mut processes = super::host::processes_of(user.folder()).into_iter();
+    let agent = processes.find(is_agent_of_n3).unwrap();
+    // The agent can still change its delays, but cannot open a socket for probes.
+    let limited = std::process::Command::new("prlimit")
+        .args([&format!("--pid={agent}"), "--nofile=3:"])
+        .status();
+    assert!(limited.unwrap().success());
+
+    let output = user.run(&[
+        "replay",
+        "--every=1h",
+        "low.csv",
+        "high.csv",
+        "--measure",
+        "--output=out",
+    ]);
+
+    let printed = describe(&output);
+    assert_eq!(output.status.code(), Some(1), "{printed}");
+    for part in ["stopped early", "missing: n3", "cannot open a"] {
+        assert!(printed.contains(part), "{part}: {printed}");
+    }
+    user.succeed(&["lab", "down"]);
+}
+
+#[test]
 fn replay_of_several_days_is_measured() {
     skip_without_namespaces!();
     let user = User::all().pop().unwrap();

@@ -54,6 +54,7 @@ impl NodeControl for IdleNode {
             phase: ReplayPhase::None,
             stamps: Vec::new(),
             gaps: Vec::new(),
+            is_idle: false,
         }
     }
     fn stop_replay(&mut self) {}

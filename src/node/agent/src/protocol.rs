@@ -415,6 +415,9 @@ pub struct ReplayState {
     /// Periods in which the replay was interrupted because the agent had crashed or hung.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<ReplayGap>,
+    /// True if the node runs no measurement.
+    #[serde(default)]
+    pub is_idle: bool,
 }
 
 /// A replay in progress, for a new agent to resume.

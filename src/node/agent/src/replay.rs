@@ -327,6 +327,7 @@ impl Replay {
                 .cloned()
                 .collect(),
             gaps: log.gaps.clone(),
+            is_idle: false,
         }
     }
 

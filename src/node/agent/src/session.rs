@@ -210,7 +210,7 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
             // A timeline is larger as text, and takes long to validate.
             drop(line);
             let mut log = Vec::new();
-            let response = match request {
+            let mut response = match request {
                 Request::Probe(order) => {
                     match self.spot_checker.filter(|_| order.is_spot_check()) {
                         Some(check) => self.answer_later(id, "spot check", move || {
@@ -264,6 +264,9 @@ impl<W: Write + Send + 'static, I: Fn(MeasurementInterrupt) + Send + Sync + 'sta
                     answered.unwrap_or_else(Response::Failed)
                 }
             };
+            if let Response::Switched(state) = &mut response {
+                state.is_idle = lock(&self.probes).running.is_none();
+            }
             if let Response::Failed(failure) = &response {
                 tracing::warn!(id, %failure, "request failed");
             } else {

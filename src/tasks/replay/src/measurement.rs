@@ -1,5 +1,6 @@
 //! Probes every path continuously while a replay runs.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -25,6 +26,8 @@ const LEAD_IN: Span = Span::from_millis(200);
 /// Extra time, beyond the longest round trip, to wait for packets that a busy machine delivers
 /// late.
 const GRACE: Span = Span::from_millis(2_000);
+/// Allowance for the offsets of clocks, at both ends of the time in which all nodes probe.
+const CLOCK_MARGIN: Span = Span::from_millis(1_000);
 /// Interval between requests to stop a measurement. The request is repeated because the measurement
 /// may not have started yet.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
@@ -34,6 +37,8 @@ pub struct BackgroundMeasurement {
     options: MeasureOptions,
     thread: std::thread::JoinHandle<Result<MeasurementData, OperationError>>,
     has_succeeded: Arc<AtomicBool>,
+    /// The time in which no node can have finished, in nanoseconds since the Unix epoch.
+    probing_ns: Range<u64>,
     /// Start of the replay, in nanoseconds since the Unix epoch.
     pub replay_start_ns: u64,
 }
@@ -91,12 +96,23 @@ impl BackgroundMeasurement {
             pattern: ProbePattern::Steady,
         }
         .duration();
+        let replay_start_ns = start_ns + warm_up.as_nanos() + LEAD_IN.as_nanos();
+        let last_probe_ns = replay_start_ns
+            .saturating_add(end.as_nanos())
+            .saturating_sub(interval.as_nanos());
+        let margin_ns = CLOCK_MARGIN.as_nanos();
         Ok(Self {
             options,
             thread,
             has_succeeded,
-            replay_start_ns: start_ns + warm_up.as_nanos() + LEAD_IN.as_nanos(),
+            probing_ns: replay_start_ns + margin_ns..last_probe_ns.saturating_sub(margin_ns),
+            replay_start_ns,
         })
+    }
+
+    /// Returns `true` if every node must be probing at `time_ns`.
+    pub(crate) fn is_due_at(&self, time_ns: u64) -> bool {
+        self.probing_ns.contains(&time_ns)
     }
 
     /// Returns `true` if the measurement has ended with an error.

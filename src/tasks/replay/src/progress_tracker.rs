@@ -52,7 +52,7 @@ pub enum ReplayEndReason {
     Signal(u8),
     /// Another command stopped the replay.
     Stopped,
-    /// The measurement has failed, or has no path left.
+    /// The measurement has failed on a node, or has no path left.
     Unmeasurable,
 }
 
@@ -71,6 +71,8 @@ pub struct ReplayTracker<'a> {
     keeps_history: bool,
     /// Unresponsive nodes, with the time of their first failed poll.
     unresponsive: BTreeMap<NodeIndex, Instant>,
+    /// True once a node has answered without probing, although its probes were due.
+    lacks_probes: bool,
 }
 
 impl<'a> ReplayTracker<'a> {
@@ -92,6 +94,7 @@ impl<'a> ReplayTracker<'a> {
             totals: SwitchTotals::default(),
             keeps_history,
             unresponsive: BTreeMap::new(),
+            lacks_probes: false,
         }
     }
 
@@ -119,11 +122,12 @@ impl<'a> ReplayTracker<'a> {
         Some(self.start.start_ns.saturating_add(cut_short))
     }
 
-    /// Returns `true` if a step could not be applied, or a node was lost or temporarily stopped
-    /// replaying.
+    /// Returns `true` if a step could not be applied, or a node was lost, stopped probing or
+    /// temporarily stopped replaying.
     pub fn failed(&self) -> bool {
         let progress = &self.progress;
         !progress.lost.is_empty()
+            || self.lacks_probes
             || self.totals.has_failures()
             || progress.gaps.iter().any(|gaps| !gaps.is_empty())
     }
@@ -143,7 +147,7 @@ impl<'a> ReplayTracker<'a> {
         loop {
             frontend.show(connected.find_newcomers(false)?);
             let testbed = connected.testbed();
-            if measurement.is_some_and(|probes| probes.has_failed() || self.probing_nodes() < 2) {
+            if measurement.is_some_and(|measurement| self.is_unmeasurable(measurement)) {
                 self.stop(testbed)?;
                 return Ok(ReplayEndReason::Unmeasurable);
             }
@@ -171,12 +175,12 @@ impl<'a> ReplayTracker<'a> {
                 }
                 // Only a poll shows that a node is lost during the last step.
                 let is_due = measurement.is_some() && left > MAX_WAIT;
-                if is_due && !self.poll(testbed, u64::MAX, frontend)? {
+                if is_due && !self.poll(testbed, u64::MAX, frontend, measurement)? {
                     return Ok(ReplayEndReason::Stopped);
                 }
                 continue;
             };
-            if !self.poll(testbed, switch.number, frontend)? {
+            if !self.poll(testbed, switch.number, frontend, measurement)? {
                 return Ok(ReplayEndReason::Stopped);
             }
             while let Some(switch) = next.filter(|switch| self.is_complete(*switch)) {
@@ -186,6 +190,10 @@ impl<'a> ReplayTracker<'a> {
                 next = switches.next();
             }
         }
+    }
+
+    fn is_unmeasurable(&self, measurement: &BackgroundMeasurement) -> bool {
+        measurement.has_failed() || self.lacks_probes || self.probing_nodes() < 2
     }
 
     fn live_nodes(&self) -> Vec<NodeIndex> {
@@ -225,10 +233,17 @@ impl<'a> ReplayTracker<'a> {
         testbed: &mut dyn Testbed,
         from: u64,
         frontend: &mut dyn ReplayFrontend,
+        measurement: Option<&BackgroundMeasurement>,
     ) -> Result<bool, ReplayError> {
         let nodes = self.live_nodes();
+        let asked_ns = testbed.now_ns();
+        let answers = testbed.switches(&nodes, from)?;
+        let expects_probes = measurement.is_some_and(|measurement| {
+            measurement.is_due_at(asked_ns) && measurement.is_due_at(testbed.now_ns())
+        });
+
         let mut newly_silent = Vec::new();
-        for (node, answer) in nodes.iter().copied().zip(testbed.switches(&nodes, from)?) {
+        for (node, answer) in nodes.iter().copied().zip(answers) {
             let why = match answer {
                 Ok(state) => {
                     if matches!(
@@ -238,6 +253,7 @@ impl<'a> ReplayTracker<'a> {
                         return Ok(false);
                     }
                     self.unresponsive.remove(&node);
+                    self.lacks_probes |= expects_probes && state.is_idle;
                     self.update(node, state, from);
                     continue;
                 }
@@ -319,6 +335,7 @@ mod tests {
                 phase: ReplayPhase::Running,
                 stamps: vec![stamp],
                 gaps: Vec::new(),
+                is_idle: false,
             };
             tracker.update(0, state, switch.number);
             assert!(tracker.is_complete(switch));
