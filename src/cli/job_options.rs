@@ -34,7 +34,6 @@ impl JobCriteriaArgs {
         JobCriteria {
             tolerance: self.tolerance.map_or(default.tolerance, |given| given.0),
             requires_traffic: self.require_traffic.unwrap_or(default.requires_traffic),
-            allows_uncounted: longhaul_uml::is_inside(),
         }
     }
 }

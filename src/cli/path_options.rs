@@ -107,6 +107,12 @@ impl PathOptions {
         self.fields.get(field).is_some() || field == "delay" && self.rtt.is_some()
     }
 
+    /// Returns `true` if an option sets the delay, instead of adding to it.
+    pub(super) fn replaces_delay(&self) -> bool {
+        let delay = self.fields.get("delay").and_then(|text| text.parse().ok());
+        matches!(self.rtt.or(delay), Some(DelayChange::To(_)))
+    }
+
     /// Returns `true` if an option changes access links.
     pub(super) fn has_links(&self) -> bool {
         self.up.or(self.down).is_some() || self.profile.is_some()

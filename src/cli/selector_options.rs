@@ -7,8 +7,10 @@ use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_console::output;
 use longhaul_core::message::Message;
 use longhaul_jobs::wrap::{PublishedPort, SavedSelection, named_services};
+use longhaul_netns::wrapper_lab::name_hosts;
 use longhaul_network::intended::{PortFilter, TrafficSelector};
 use longhaul_shaping::{PortRange, ProtocolPorts, TransportProtocol};
+use longhaul_testbed::evidence::HostNames;
 use longhaul_testbed::port::ConnectedTestbed;
 
 #[derive(Debug, Args)]
@@ -26,17 +28,12 @@ pub(super) struct SelectorOptions {
 impl SelectorOptions {
     /// Returns the selection for a change between the nodes of `target`.
     pub(super) fn ports(&self, target: &TestbedSelectionArgs) -> anyhow::Result<PortFilter> {
-        let mut selectors = self.only.iter().chain(&self.except);
-        if let Some(selector) = selectors.find(|selector| selector.host.is_some()) {
-            let refusal = format!(
-                "`{selector}` names a host, which can be selected only inside `longhaul wrap`; name \
-                 the node as an argument, and give the port alone, as in `--only 5432`"
-            );
-            let testbed = target.connect_to_change().context(refusal.clone())?;
-            ensure!(SavedSelection::load(&testbed)?.is_some(), refusal);
+        let wrapper = self.find_wrapper(target)?;
+        let only = resolve(&self.only)?;
+        if let Some(lab) = wrapper {
+            name_hosts(&lab, host_names(&self.only, &only))?;
         }
 
-        let only = resolve(&self.only)?;
         let ports = PortFilter {
             only: without_repetitions(&only),
             except: without_repetitions(&resolve(&self.except)?),
@@ -49,6 +46,21 @@ impl SelectorOptions {
             );
         }
         Ok(ports)
+    }
+
+    /// Returns the name of the lab of `wrap` if an option names a host, which needs one.
+    fn find_wrapper(&self, target: &TestbedSelectionArgs) -> anyhow::Result<Option<String>> {
+        let mut selectors = self.only.iter().chain(&self.except);
+        let Some(selector) = selectors.find(|selector| selector.host.is_some()) else {
+            return Ok(None);
+        };
+        let refusal = format!(
+            "`{selector}` names a host, which can be selected only inside `longhaul wrap`; name the \
+             node as an argument, and give the port alone, as in `--only 5432`"
+        );
+        let testbed = target.connect_to_change().context(refusal.clone())?;
+        ensure!(SavedSelection::load(&testbed)?.is_some(), refusal);
+        Ok(Some(testbed.identity.name.clone()))
     }
 
     /// Refuses ports that bypass the network of a `wrap`, and notes that others do.
@@ -111,6 +123,15 @@ fn resolve(selectors: &[TrafficSelector]) -> anyhow::Result<Vec<Vec<ProtocolPort
         .iter()
         .map(named_services)
         .collect::<Result<_, _>>()?)
+}
+
+fn host_names(selectors: &[TrafficSelector], resolved: &[Vec<ProtocolPorts>]) -> HostNames {
+    let mut names = HostNames::new();
+    for (selector, services) in selectors.iter().zip(resolved) {
+        let addresses = services.iter().filter_map(|service| service.host());
+        names.extend(addresses.zip(selector.host.iter().cloned().cycle()));
+    }
+    names
 }
 
 fn without_repetitions(services: &[Vec<ProtocolPorts>]) -> Vec<ProtocolPorts> {

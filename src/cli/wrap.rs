@@ -226,6 +226,10 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
         .as_deref()
         .map(|file| args.timeline(file, &scope))
         .transpose()?;
+    ensure!(
+        args.between.is_none() || !args.options.replaces_delay(),
+        "--rtt or --delay replaces the delay of --between; remove one, or add to it, as in --rtt +20ms"
+    );
     let base = match (&timeline, &args.between) {
         (Some(timeline), _) => wrapped_trace::first_rows(timeline, &scope),
         (None, Some(regions)) => region_rows(regions, &scope)?,

@@ -22,7 +22,8 @@ exec 3>&-
 cat <&4 >&2
 wait $!"#;
 
-/// Opens a connection, and runs its arguments while that is idle. `close` closes it instead.
+/// Opens a connection, and runs its arguments while that is idle. `close` and `send` use it, and
+/// `ask` takes a round trip to a closed port.
 const IDLE_CLIENT: &str = "
 import os, socket, sys
 if os.environ['TARGET'] == '127.0.0.1':
@@ -31,6 +32,15 @@ client = socket.create_connection((os.environ['TARGET'], 7000))
 for command in sys.argv[1:]:
     if command == 'close':
         client.close()
+    elif command == 'ask':
+        socket.socket().connect_ex((os.environ['TARGET'], 9))
+    elif command == 'send':
+        client.send(b'x')
+        client.settimeout(1)
+        try:
+            client.recv(1)
+        except TimeoutError:
+            pass
     else:
         assert os.system(command) == 0
 ";
@@ -61,7 +71,7 @@ const fn idle(script: &'static str) -> Void {
     }
 }
 
-const VOIDS: [Void; 12] = [
+const VOIDS: [Void; 19] = [
     idle("send; ./longhaul partition $SIDES; ./longhaul heal"),
     idle("send; ./longhaul set $SIDES --delay +1ms"),
     idle("send; ./longhaul reject 7001"),
@@ -101,6 +111,37 @@ const VOIDS: [Void; 12] = [
         ..idle("./longhaul set $SIDES --only 9,90-91 --delay +1ms; send")
     },
     Void {
+        finding: "met no traffic on port 7002;",
+        ..idle("./longhaul reject --only 7001,7002; connect $TARGET 7001")
+    },
+    Void {
+        finding: "met no traffic on port 7002;",
+        ..idle("$ON python3 idle.py './longhaul reject --only 7000,7002'")
+    },
+    Void {
+        finding: "met no traffic on port 7002;",
+        ..idle("$ON python3 idle.py './longhaul reject --only 7000,7002 --drop-open' send")
+    },
+    Void {
+        script: "./longhaul lab verify lab.yaml --probes 1 --tolerance 1s --output verified",
+        finding: "no packet was delayed",
+        is_idle: true,
+        needs_lab: true,
+    },
+    Void {
+        script: "./longhaul apply spared.yaml; send",
+        finding: "no packet was delayed",
+        is_idle: true,
+        needs_lab: true,
+    },
+    Void {
+        script: "./longhaul apply one-port.yaml; send",
+        finding: "no packet was delayed",
+        is_idle: true,
+        needs_lab: true,
+    },
+    idle("$ON python3 idle.py close './longhaul reject 7000' ask"),
+    Void {
         script: "$ON /usr/bin/python3 send.py $TARGET",
         finding: "exceeds the tolerance",
         is_idle: false,
@@ -116,6 +157,12 @@ fn user() -> User {
     let lab = std::fs::read_to_string(user.folder().join("lab.yaml")).unwrap();
     // Only the user-space line can be late.
     user.write("lab.yaml", &(lab + "defaults: {perPacket: true}\n"));
+    let file = |rule| format!("apiVersion: longhaul/v1\n{rule}\n");
+    let spared = "matrix: net.csv\npaths: [{between: [a, b], except: [\"udp:9\"]}]";
+    user.write("spared.yaml", &file(spared));
+    let one_port = "matrix: zero.csv\npaths: [{between: [a, b], service: \"udp:90\", delay: 5ms}]";
+    user.write("zero.csv", ",a,b\na,0,0\nb,0,0\n");
+    user.write("one-port.yaml", &file(one_port));
     user.write("send.py", SENDER);
     user.write("idle.py", IDLE_CLIENT);
     user
@@ -132,7 +179,10 @@ fn run(user: &User, job: Job, options: &str, script: &str) -> Output {
         Job::Wrap => ["", "client server", "127.0.0.1"],
         _ => ["./longhaul lab exec a --", "a b", "b"],
     };
-    let send = r#"send() { $ON bash -c "echo > /dev/udp/$TARGET/9"; }"#;
+    // A command's own error must not pass for the job's verdict.
+    let send = r#"trap '[ $? != 2 ] || exit 99' EXIT
+        send() { $ON bash -c "echo > /dev/udp/${1:-$TARGET}/9"; }
+        connect() { ! $ON bash -c "echo > /dev/tcp/$1/$2"; }"#;
     let mut child = user
         .command_for("sh")
         .args(["-ec", launcher, "sh", &format!("{send}\n{script}")])
@@ -182,8 +232,19 @@ fn check_job(job: Job) {
 
     let sound = "./longhaul partition $SIDES --require-traffic=no; ./longhaul heal
         ./longhaul set $SIDES --only 9,10 --delay +1ms; send
-        $ON bash -c \"echo > /dev/udp/$TARGET/10\"";
+        $ON bash -c \"echo > /dev/udp/$TARGET/10\"
+        ./longhaul reject --only 7001,7002; connect $TARGET 7001; connect $TARGET 7002";
     assert_job(&user, job, ["", sound], 0, "");
+    // Only the acknowledgements of the data take the path from the server.
+    let reverse = if job == Job::Wrap {
+        "server client"
+    } else {
+        "b a"
+    };
+    let one_way = format!(
+        "$ON python3 idle.py './longhaul partition {reverse} --one-way' send './longhaul heal'"
+    );
+    assert_job(&user, job, ["", &one_way], 0, "");
     let one_marked = "send; ./longhaul reject 7001 --require-traffic=no; ./longhaul reject 7002";
     let output = describe(&run(&user, job, "", one_marked));
     let advice = "` met no traffic; check";
@@ -227,9 +288,36 @@ fn wrap_fails_if_it_is_void() {
         ("--only 90", "send", 2, "--only 90 met no packet"),
         ("--only 9,90", "send", 2, "--only 90 met no packet"),
         ("--except 90", "send", 2, "--except 90 met no packet"),
+        (
+            "--only 9 --except 1-20",
+            "send",
+            2,
+            "--only 9 met no packet",
+        ),
+        (
+            "--between aws:us-east-1,eu-west-1",
+            "send",
+            2,
+            "replaces the delay of --between",
+        ),
         ("--only 9", "send", 0, "impaired packets"),
     ] {
         assert_job(&user, Job::Wrap, [options, script], code, text);
+    }
+    // `localhost` has two addresses, of which one is enough.
+    for (fault, meet) in [
+        ("partition --only localhost:9,127.0.0.2:9", "send $host"),
+        ("set --delay +1ms --only localhost,127.0.0.2", "send $host"),
+        ("reject --only localhost:9,127.0.0.2:9", "connect $host 9"),
+    ] {
+        for (hosts, code, text) in [
+            ("127.0.0.1", 2, "127.0.0.2; check"),
+            ("127.0.0.2", 2, "localhost; check"),
+            ("127.0.0.1 127.0.0.2", 0, ""),
+        ] {
+            let script = format!("./longhaul {fault}; for host in {hosts}; do {meet}; done");
+            assert_job(&user, Job::Wrap, ["", &script], code, text);
+        }
     }
     let shown = "wrap --quiet --only 6397 --rtt 20ms -- bash -c";
     let arguments: Vec<_> = shown

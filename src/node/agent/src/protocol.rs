@@ -21,7 +21,9 @@ use longhaul_measure::{
     LargePacketReport, LargePacketRequest, ProbeReport, ProbeRequest, SinkPorts,
 };
 use longhaul_shaping::timeline::{ReplayGap, ReplaySchedule, SwitchRecord};
-use longhaul_shaping::{Backend, BackendChoice, KernelCapabilities, Row, RowChange};
+use longhaul_shaping::{
+    Backend, BackendChoice, KernelCapabilities, PacketSelector, Row, RowChange,
+};
 use longhaul_tc::line::Lateness;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -298,8 +300,11 @@ pub struct RejectionTally {
     pub key: String,
     /// The connections that were open at the last `reject` command.
     pub last_open: u64,
-    /// All connections that were open, and all refused attempts.
+    /// All connections that their clients had open, and all refused attempts. It falls if the
+    /// closing of one arrives later.
     pub total: u64,
+    /// The selectors of the rejection that have met one of these connections.
+    pub used_servers: Vec<PacketSelector>,
     /// The reason why `total` may be too low.
     pub uncounted: Option<String>,
 }

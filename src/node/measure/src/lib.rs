@@ -61,6 +61,7 @@ pub use impairment_check::{
     ImpairmentCheck, MeasuredFraction, MeasuredJitter, PathImpairmentCheck, RangeVerdict,
     UndersampledImpairment, beyond,
 };
+pub use large::TEST_HOP_LIMIT;
 pub use large::{
     LargePacketReport, LargePacketRequest, LargePacketResult, PacketSink, PathRateResult,
     RateTestReport, RateTestRequest, SendCounts, SinkPorts, send_large,

@@ -20,7 +20,7 @@ use longhaul_network::intended::{Expiry, NameScope, Regions, Rules};
 use longhaul_shaping::Row;
 use longhaul_tc::nftables::TableLifetime;
 use longhaul_testbed::TestbedError;
-use longhaul_testbed::evidence::{FaultMeter, FaultRecord, PacketCounter};
+use longhaul_testbed::evidence::{FaultMeter, FaultRecord, HostNames, PacketCounter};
 use longhaul_testbed::network_namespace::run_in;
 
 /// The file in the folder of a lab that counts the packets of faults.
@@ -45,6 +45,8 @@ pub(super) enum FaultNotice {
     },
     /// The faults from this index to the latest may affect nothing.
     AllowIdle(usize),
+    /// The next fault selects these hosts.
+    Hosts(HostNames),
 }
 
 impl FaultNotice {
@@ -154,8 +156,11 @@ impl EvidenceCollector {
             return;
         }
         self.collect();
-        self.meter
-            .switch(self.scope.nodes.iter().enumerate(), &faults, |node| {
+        self.meter.switch(
+            self.scope.nodes.iter().enumerate(),
+            &self.rows,
+            &faults,
+            |node| {
                 run_in(&self.networks[node], || {
                     if is_wrapper {
                         PacketCounter::on_interface(NODE_INTERFACE)
@@ -163,8 +168,8 @@ impl EvidenceCollector {
                         PacketCounter::on_node(TableLifetime::WithNamespace)
                     }
                 })
-            });
-        self.meter.follow_rows(&self.rows);
+            },
+        );
     }
 
     fn collect(&mut self) {
@@ -189,6 +194,7 @@ impl EvidenceCollector {
                 self.commit();
                 self.meter.allow_idle(first);
             }
+            FaultNotice::Hosts(names) => self.meter.name_hosts(names),
         }
     }
 

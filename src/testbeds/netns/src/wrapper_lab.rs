@@ -1,8 +1,11 @@
 //! Recognises the lab of a wrapped command.
 
 use super::Lab;
+use super::job_evidence::FaultNotice;
 use longhaul_core::topology::Node;
+use longhaul_testbed::TestbedError;
 use longhaul_testbed::enclosing_job::LAB_VARIABLE;
+use longhaul_testbed::evidence::HostNames;
 
 pub const CLIENT: &str = "client";
 
@@ -30,4 +33,9 @@ pub fn is_inside_wrapper() -> bool {
         .ok()
         .and_then(|name| Lab::connect(&name).ok());
     lab.is_some_and(|lab| is_wrapper_lab(&lab))
+}
+
+/// Tells the lab which addresses belong to one host, of which only one has to meet traffic.
+pub fn name_hosts(lab: &str, names: HostNames) -> Result<(), TestbedError> {
+    FaultNotice::Hosts(names).send(&mut Lab::connect(lab)?)
 }

@@ -20,7 +20,7 @@ const RELEASE_SUFFIX: &str = "-longhaul1";
 
 /// File names of kernels in the user's cache, newest first. A name is added only for new features,
 /// since a run cannot be resumed with another kernel.
-const CACHED_NAMES: [&str; 2] = ["linux-2", "linux-260dafb27ce7db2a"];
+const CACHED_NAMES: [&str; 3] = ["linux-3", "linux-2", "linux-260dafb27ce7db2a"];
 
 macro_rules! recipe {
     ($($name:literal),*) => { [$(($name, include_str!(concat!("../kernel/", $name)))),*] };
@@ -58,6 +58,7 @@ impl Kernel {
             beside,
             Some("/usr/lib/longhaul/linux".into()),
             cached_path(CACHED_NAMES[1]),
+            cached_path(CACHED_NAMES[2]),
         ];
         Self::open(
             &candidates

@@ -48,12 +48,9 @@ impl RejectedTraffic<'_> {
         servers.chain(logins).collect()
     }
 
-    /// Returns the conditions for the opening segments to refuse.
-    pub(super) fn refused_openings(self) -> Vec<Rule> {
-        let servers = self.rejection.servers.only.iter().filter_map(openings_to);
-        servers
-            .flat_map(|rule| self.for_each_client(rule))
-            .collect()
+    /// Returns the conditions for the opening segments to `server` that are to be refused.
+    pub(super) fn refused_openings(self, server: &PacketSelector) -> Vec<Rule> {
+        openings_to(server).map_or_default(|rule| self.for_each_client(rule))
     }
 
     fn for_each_client(self, rule: Rule) -> Vec<Rule> {
@@ -86,15 +83,36 @@ impl RejectedTraffic<'_> {
         })
     }
 
-    /// Returns `true` if the rejection covers the connection of the socket at `local`.
-    pub(super) fn selects(self, local: SocketAddr, peer: SocketAddr, ends: &LocalEnds) -> bool {
+    /// Returns the index of the first selector that covers the connection of the socket at `local`,
+    /// if the rejection does.
+    pub(super) fn select(
+        self,
+        local: SocketAddr,
+        peer: SocketAddr,
+        ends: &LocalEnds,
+    ) -> Option<usize> {
+        let server = self.server_end(local, peer, ends)?;
+        let servers = &self.rejection.servers;
+        if find_server(&servers.except, server).is_some() {
+            return None;
+        }
+        find_server(&servers.only, server)
+    }
+
+    /// Returns the server of a connection, unless its client is spared or its other socket counts.
+    fn server_end(
+        self,
+        local: SocketAddr,
+        peer: SocketAddr,
+        ends: &LocalEnds,
+    ) -> Option<SocketAddr> {
         let is_within_node = ends.is_within_node(peer);
         if self.rejection.is_wrapped {
             // The socket of another host's server is out of reach.
             if !is_within_node {
-                return self.selects_server(peer);
+                return Some(peer);
             }
-            return self.is_server(local, ends) && self.selects_server(local);
+            return self.is_server(local, ends).then_some(local);
         }
 
         let is_client = self
@@ -105,11 +123,7 @@ impl RejectedTraffic<'_> {
         let is_login = self
             .logins()
             .any(|(client, ports)| client.contains(&peer.ip()) && ports.contains(local.port()));
-        !is_within_node
-            && is_client
-            && !is_login
-            && self.is_server(local, ends)
-            && self.selects_server(local)
+        (!is_within_node && is_client && !is_login && self.is_server(local, ends)).then_some(local)
     }
 
     /// Guesses whether `local` has accepted its connection, as the kernel does not tell.
@@ -121,15 +135,10 @@ impl RejectedTraffic<'_> {
         });
         is_named || ends.listening.contains(&port) || !ends.ephemeral.contains(&port)
     }
-
-    fn selects_server(self, server: SocketAddr) -> bool {
-        let servers = &self.rejection.servers;
-        has_server(&servers.only, server) && !has_server(&servers.except, server)
-    }
 }
 
-fn has_server(selectors: &[PacketSelector], server: SocketAddr) -> bool {
-    selectors.iter().any(|selector| {
+fn find_server(selectors: &[PacketSelector], server: SocketAddr) -> Option<usize> {
+    selectors.iter().position(|selector| {
         selector.prefix.contains(&server.ip())
             && tcp_ports(selector.service).is_some_and(|ports| ports.contains(server.port()))
     })

@@ -4,7 +4,7 @@
 //! segment and the reset take the emulated paths like any packet. The kernel removes the table when
 //! the agent exits.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
 use super::error::NodeError;
@@ -12,6 +12,7 @@ use super::rejected_traffic::{LocalEnds, NodeSurroundings, RejectedTraffic};
 use crate::protocol::RejectionTally;
 use longhaul_core::log::OrLog;
 use longhaul_network::intended::NodeRejection;
+use longhaul_shaping::PacketSelector;
 use longhaul_tc::namespaces::own_addresses;
 use longhaul_tc::nftables::{Hook, Rule, Table, TableEdit, TableFamily, TableLifetime};
 use longhaul_tc::tcp_sockets::{TcpSocket, TcpSockets, ephemeral_ports};
@@ -19,10 +20,10 @@ use longhaul_tc::tcp_sockets::{TcpSocket, TcpSockets, ephemeral_ports};
 const INPUT: &str = "input";
 const FORWARD: &str = "forward";
 const OUTPUT: &str = "output";
-/// The chain that counts the segments which `--drop-open` drops.
+/// The chain that picks the segments with data among those that `--drop-open` drops.
+const DROPPED: &str = "dropped";
+/// The chain that counts them by their server.
 const COUNT: &str = "count";
-/// The counter of refused openings, or of dropped segments.
-const REFUSED: &str = "refused";
 
 /// Number of ended rejections that the status still lists.
 const KEPT_TALLIES: usize = 64;
@@ -45,6 +46,16 @@ struct EnforcedRejection {
     /// The connections that were open at the last command, and at all commands.
     last_open: u64,
     open: u64,
+    /// The number of connections that were reset, by the index of their selector.
+    reset: BTreeMap<usize, u64>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct ServerCounts {
+    /// The refused openings, or the dropped segments with data.
+    stopped: u64,
+    /// The connections whose client had closed them before their reset could reach it.
+    closed: u64,
 }
 
 impl Rejections {
@@ -100,6 +111,7 @@ impl Rejections {
             has_counter: true,
             last_open: 0,
             open: 0,
+            reset: BTreeMap::new(),
         };
         let outcome = enforced.enforce(surroundings);
         // The rollback of a failed change removes the table.
@@ -142,7 +154,10 @@ fn create_table(
     let mut chains = vec![TableEdit::AddChain(INPUT, Some(Hook::Input))];
     if rejection.drops_open {
         chains.push(TableEdit::AddChain(OUTPUT, Some(Hook::Output)));
+        chains.push(TableEdit::AddChain(DROPPED, None));
         chains.push(TableEdit::AddChain(COUNT, None));
+        chains
+            .extend(Rule::data_or_syn().map(|rule| TableEdit::AddRule(DROPPED, rule.jump(COUNT))));
     } else if rejection.is_wrapped {
         chains.push(TableEdit::AddChain(FORWARD, Some(Hook::Forward)));
     }
@@ -152,27 +167,51 @@ fn create_table(
 
 impl EnforcedRejection {
     fn tally(&self) -> RejectionTally {
-        let refused = self.count_refused();
-        let count = refused.as_ref().copied().unwrap_or(0);
-        let total = match (self.rejection.drops_open, count) {
-            // Unlike a reset, silence does not reach a program that sends nothing.
-            (true, 0) => 0,
-            (true, _) => self.open,
-            (false, _) => self.open + count,
-        };
+        let counts = self.counts();
+        let mut total = 0;
+        let mut used_servers = Vec::new();
+        let mut closed = 0;
+        for (index, server) in self.servers().iter().enumerate() {
+            let own = counts.as_ref().map_or_default(|counts| counts[index]);
+            let reset = self.reset.get(&index).copied().unwrap_or_default();
+            closed += own.closed.min(reset);
+            total += own.stopped;
+            if own.stopped > 0 || reset > own.closed {
+                used_servers.push(*server);
+            }
+        }
+
         RejectionTally {
             key: self.rejection.key.clone(),
             last_open: self.last_open,
-            total,
-            uncounted: refused.err().map(|error| error.to_string()),
+            total: match (self.rejection.drops_open, total) {
+                // Unlike a reset, silence does not reach a program that sends nothing.
+                (true, 0) => 0,
+                (true, _) => self.open,
+                (false, refused) => self.open.saturating_sub(closed) + refused,
+            },
+            used_servers,
+            uncounted: counts.err().map(|error| error.to_string()),
         }
     }
 
-    fn count_refused(&self) -> io::Result<u64> {
-        match self.table.counters()?.get(REFUSED) {
-            Some(count) if self.has_counter => Ok(*count),
-            _ => Err(io::Error::other("the node's firewall has no counter")),
-        }
+    fn servers(&self) -> &[PacketSelector] {
+        &self.rejection.servers.only
+    }
+
+    /// Returns the counts of each selector.
+    fn counts(&self) -> io::Result<Vec<ServerCounts>> {
+        let counters = self.table.counters()?;
+        (0..self.servers().len())
+            .map(|index| {
+                Some(ServerCounts {
+                    stopped: *counters.get(&stopped_counter(index))?,
+                    closed: *counters.get(&closed_counter(index))?,
+                })
+            })
+            .collect::<Option<_>>()
+            .filter(|_| self.has_counter)
+            .ok_or_else(|| io::Error::other("the node's firewall has no counter"))
     }
 
     /// Follows a repeated command, or a change of the clients.
@@ -202,19 +241,33 @@ impl EnforcedRejection {
         let sockets = TcpSockets::open().map_err(NodeError::Reset)?;
         let ends = local_ends(&sockets).map_err(NodeError::Reset)?;
 
+        // A kernel without named counters still rejects, and the tally says so.
+        self.has_counter = self.commit(&counters(self.servers())).is_ok();
         let count = if self.rejection.drops_open {
-            self.has_counter = self.commit(&counting_rules()).is_ok();
-            let mut open = sockets.connections().map_err(NodeError::Reset)?;
-            open.retain(|socket| traffic.selects(socket.local, socket.peer, &ends));
-            let edits: Vec<_> = open.iter().flat_map(dropping_rules).collect();
+            let open = selected_connections(&sockets, traffic, &ends)?;
+            let mut edits = Vec::new();
+            for (socket, server) in &open {
+                edits.extend(dropping_rules(socket, self.has_counter.then_some(*server)));
+            }
             self.commit(&edits)?;
             open.len()
         } else {
-            // A kernel without named counters still rejects, and the tally says so.
-            self.has_counter = self.commit(&refusing_rules(traffic, true)).is_ok();
-            if !self.has_counter {
-                self.commit(&refusing_rules(traffic, false))?;
+            self.commit(&refusing_rules(traffic, self.has_counter))?;
+            let open = selected_connections(&sockets, traffic, &ends)?;
+            let mut closings = Vec::new();
+            for (socket, server) in &open {
+                *self.reset.entry(*server).or_default() += 1;
+                let closing = Rule::default()
+                    .connection(socket.peer, socket.local)
+                    .closing();
+                let rule = closing.count(&closed_counter(*server));
+                // The peer of a wrapped command's own socket is the server.
+                let is_server = !self.rejection.is_wrapped || ends.is_within_node(socket.peer);
+                closings.extend(
+                    (self.has_counter && is_server).then_some(TableEdit::AddRule(INPUT, rule)),
+                );
             }
+            self.commit(&closings)?;
             self.reset(&sockets, traffic, &ends)?
         };
         self.last_open += count as u64;
@@ -229,7 +282,8 @@ impl EnforcedRejection {
         traffic: RejectedTraffic<'_>,
         ends: &LocalEnds,
     ) -> Result<usize, NodeError> {
-        let is_selected = |socket: &TcpSocket| traffic.selects(socket.local, socket.peer, ends);
+        let is_selected =
+            |socket: &TcpSocket| traffic.select(socket.local, socket.peer, ends).is_some();
         // These sockets are clients, whose servers are out of reach.
         let is_client =
             |socket: &TcpSocket| self.rejection.is_wrapped && !ends.is_within_node(socket.peer);
@@ -266,17 +320,50 @@ impl EnforcedRejection {
     }
 }
 
+/// Returns the open connections that `traffic` covers, each with the index of its selector.
+fn selected_connections(
+    sockets: &TcpSockets,
+    traffic: RejectedTraffic<'_>,
+    ends: &LocalEnds,
+) -> Result<Vec<(TcpSocket, usize)>, NodeError> {
+    let open = sockets.connections().map_err(NodeError::Reset)?;
+    Ok(open
+        .into_iter()
+        .filter_map(|socket| {
+            let server = traffic.select(socket.local, socket.peer, ends)?;
+            Some((socket, server))
+        })
+        .collect())
+}
+
+fn stopped_counter(server: usize) -> String {
+    format!("stopped{server}")
+}
+
+fn closed_counter(server: usize) -> String {
+    format!("closed{server}")
+}
+
+fn counters(servers: &[PacketSelector]) -> Vec<TableEdit> {
+    (0..servers.len())
+        .flat_map(|index| [stopped_counter(index), closed_counter(index)])
+        .map(TableEdit::AddCounter)
+        .collect()
+}
+
 fn refusing_rules(traffic: RejectedTraffic<'_>, is_counted: bool) -> Vec<TableEdit> {
-    let mut edits = vec![TableEdit::DeleteRules];
-    let mut refused = traffic.refused_openings();
-    if is_counted {
-        edits.push(TableEdit::AddCounter(REFUSED.to_owned()));
-        refused = refused
-            .into_iter()
-            .map(|rule| rule.count(REFUSED))
-            .collect();
+    let mut refused = Vec::new();
+    for (index, server) in traffic.rejection.servers.only.iter().enumerate() {
+        for rule in traffic.refused_openings(server) {
+            refused.push(if is_counted {
+                rule.count(&stopped_counter(index))
+            } else {
+                rule
+            });
+        }
     }
 
+    let mut edits = vec![TableEdit::DeleteRules];
     let spared = traffic.spared_openings().into_iter().map(Rule::accept);
     for rule in spared.chain(refused.into_iter().map(Rule::reset)) {
         if traffic.rejection.is_wrapped {
@@ -287,17 +374,17 @@ fn refusing_rules(traffic: RejectedTraffic<'_>, is_counted: bool) -> Vec<TableEd
     edits
 }
 
-fn counting_rules() -> Vec<TableEdit> {
-    let mut edits = vec![TableEdit::AddCounter(REFUSED.to_owned())];
-    edits.extend(Rule::data_or_syn().map(|rule| TableEdit::AddRule(COUNT, rule.count(REFUSED))));
-    edits
-}
-
-fn dropping_rules(TcpSocket { local, peer, .. }: &TcpSocket) -> Vec<TableEdit> {
+/// Drops the segments of a connection, and counts them for the selector `server`.
+fn dropping_rules(socket: &TcpSocket, server: Option<usize>) -> Vec<TableEdit> {
+    let TcpSocket { local, peer, .. } = socket;
     let mut edits = Vec::new();
     for (chain, from, to) in [(INPUT, peer, local), (OUTPUT, local, peer)] {
         let segments = Rule::default().connection(*from, *to);
-        edits.push(TableEdit::AddRule(chain, segments.clone().jump(COUNT)));
+        if let Some(server) = server {
+            let counted = segments.clone().count(&stopped_counter(server));
+            edits.push(TableEdit::AddRule(COUNT, counted));
+            edits.push(TableEdit::AddRule(chain, segments.clone().jump(DROPPED)));
+        }
         edits.push(TableEdit::AddRule(chain, segments.discard()));
     }
     edits

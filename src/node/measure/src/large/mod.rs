@@ -8,6 +8,7 @@ mod packet_sender;
 mod packet_sink;
 mod protocol;
 mod rate_test;
+mod sockets;
 
 use std::net::IpAddr;
 
@@ -17,6 +18,7 @@ pub use link_verdict::{LinkVerdict, QueueWait, rate_in_sum};
 pub use packet_sender::send_large;
 pub use packet_sink::PacketSink;
 pub use rate_test::{PathRateResult, RateTestError, RateTestReport, RateTestRequest};
+pub use sockets::TEST_HOP_LIMIT;
 
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;

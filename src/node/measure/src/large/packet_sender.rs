@@ -4,7 +4,7 @@
 
 use std::io::{self, IoSlice, Read, Write};
 use std::mem::{MaybeUninit, offset_of};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
+use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::os::fd::AsRawFd;
 use std::time::Instant;
 
@@ -60,7 +60,7 @@ pub fn send_large(order: &LargePacketRequest) -> LargePacketReport {
 fn stream(order: &LargePacketRequest) -> io::Result<(SendCounts, usize)> {
     let timeout = order.patience.as_duration();
     let mut stream =
-        TcpStream::connect_timeout(&SocketAddr::new(order.to, order.ports.tcp), timeout)?;
+        super::sockets::connect_tcp(SocketAddr::new(order.to, order.ports.tcp), timeout)?;
     stream.set_read_timeout(Some(timeout))?;
     stream.set_write_timeout(Some(timeout))?;
     let before = tcp_info(&stream)?;
@@ -124,12 +124,8 @@ fn datagrams(
     order: &LargePacketRequest,
     mtu: usize,
 ) -> io::Result<(SendCounts, Option<SendCounts>)> {
-    let (any, headers) = match order.to {
-        IpAddr::V4(_) => (IpAddr::V4(Ipv4Addr::UNSPECIFIED), 28),
-        IpAddr::V6(_) => (IpAddr::V6(Ipv6Addr::UNSPECIFIED), 48),
-    };
-    let socket = UdpSocket::bind((any, 0))?;
-    socket.connect((order.to, order.ports.udp))?;
+    let headers = if order.to.is_ipv4() { 28 } else { 48 };
+    let socket = super::sockets::connect_udp((order.to, order.ports.udp).into())?;
     socket.set_read_timeout(Some(RETRY_INTERVAL))?;
     // A small query first checks reachability and resolves the neighbour.
     let until = Instant::now() + order.patience.as_duration();

@@ -32,8 +32,8 @@ pub struct PacketSink {
 
 impl PacketSink {
     pub fn open(address: IpAddr, lifetime: Span) -> io::Result<Self> {
-        let tcp = TcpListener::bind((address, 0))?;
-        let udp = UdpSocket::bind((address, 0))?;
+        let tcp = super::sockets::listen_tcp(address)?;
+        let udp = super::sockets::bind_udp(address)?;
         tcp.set_nonblocking(true)?;
         udp.set_nonblocking(true)?;
         // Best effort: the default buffer only fits one sender's datagrams.

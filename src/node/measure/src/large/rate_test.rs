@@ -1,7 +1,7 @@
 //! Measures link rates by saturating the link and counting what arrives.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+use std::net::UdpSocket;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -163,12 +163,7 @@ pub(super) fn fill(
     order: &LargePacketRequest,
     stream: RateTestRequest,
 ) -> io::Result<RateTestReport> {
-    let any = match order.to {
-        IpAddr::V4(_) => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
-        IpAddr::V6(_) => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
-    };
-    let socket = UdpSocket::bind((any, 0))?;
-    socket.connect((order.to, order.ports.udp))?;
+    let socket = super::sockets::connect_udp((order.to, order.ports.udp).into())?;
     socket.set_read_timeout(Some(RETRY_INTERVAL))?;
     let size = datagram_size(stream.rate);
     let frame = frame_size(size, order.to.is_ipv6()) as f64 * 8.0;

@@ -2,7 +2,7 @@
 
 mod packet_field;
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use ipnet::IpNet;
 
@@ -41,6 +41,7 @@ const TCP_RESET: u32 = 1;
 
 const MORE_FRAGMENTS: u8 = 0x20;
 
+const FIN: u8 = 0x01;
 const SYN: u8 = 0x02;
 const RST: u8 = 0x04;
 const ACK: u8 = 0x10;
@@ -95,6 +96,24 @@ impl Rule {
         self.load(TRANSPORT_HEADER, 2, 2)
             .compare(AT_LEAST, &ports.first().to_be_bytes())
             .compare(AT_MOST, &ports.last().to_be_bytes())
+    }
+
+    pub fn source_ports(self, ports: PortRange) -> Self {
+        self.load(TRANSPORT_HEADER, 0, 2)
+            .compare(AT_LEAST, &ports.first().to_be_bytes())
+            .compare(AT_MOST, &ports.last().to_be_bytes())
+    }
+
+    /// Returns conditions for IPv4 and IPv6 that match this time to live.
+    pub fn hop_limit(limit: u8) -> [Self; 2] {
+        let families = [
+            (IpAddr::V4(Ipv4Addr::UNSPECIFIED), 8),
+            (IpAddr::V6(Ipv6Addr::UNSPECIFIED), 7),
+        ];
+        families.map(|(any, offset)| {
+            let family = Self::default().destination(any);
+            family.header(NETWORK_HEADER, offset, &[limit])
+        })
     }
 
     /// Matches all fragments but the last, in a table for IPv4.
@@ -161,6 +180,11 @@ impl Rule {
             .destination_port(to.port())
             .source(from.ip())
             .destination(to.ip())
+    }
+
+    /// Matches the TCP segments that close their direction of a connection.
+    pub fn closing(self) -> Self {
+        self.tcp_flags(FIN, FIN)
     }
 
     /// Matches the TCP segments that do not reset a connection.

@@ -165,8 +165,11 @@ impl ServerSelection {
     pub(super) fn unused(&self, servers: &[ServerAddress]) -> Vec<String> {
         let mut unused = Vec::new();
         for (option, selectors) in [("--only", &self.only), ("--except", &self.except)] {
+            // A server that is spared does not use the option that would select it.
+            let is_only = option == "--only";
+            let candidates = servers.iter().filter(|it| !is_only || self.selects(**it));
             for selector in selectors {
-                if !servers.iter().any(|server| selector.matches(*server)) {
+                if !candidates.clone().any(|server| selector.matches(*server)) {
                     unused.push(format!("{option} {}", selector.stated));
                 }
             }

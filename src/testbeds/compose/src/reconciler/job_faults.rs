@@ -95,7 +95,6 @@ impl Reconciler {
             faults.extend(rules.timeline_faults(scope, &original, rows, self.outage));
         }
         self.meter
-            .switch(ids.zip(&scope.nodes), &faults, start_counter);
-        self.meter.follow_rows(rows);
+            .switch(ids.zip(&scope.nodes), rows, &faults, start_counter);
     }
 }

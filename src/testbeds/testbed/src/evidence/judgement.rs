@@ -18,9 +18,6 @@ pub struct JobCriteria {
     pub tolerance: Tolerance,
     /// False to only warn of delays, faults and servers without traffic.
     pub requires_traffic: bool,
-    /// True to only warn of faults that could not be counted. The kernel of virtual time has no
-    /// counters.
-    pub allows_uncounted: bool,
 }
 
 impl Default for JobCriteria {
@@ -31,7 +28,6 @@ impl Default for JobCriteria {
                 absolute: Span::from_millis(1),
             },
             requires_traffic: true,
-            allows_uncounted: false,
         }
     }
 }
@@ -105,34 +101,28 @@ pub fn judge(evidence: &JobEvidence, criteria: JobCriteria) -> JobVerdict {
         None => verdict.remarks.extend(evidence.lateness.warning()),
     }
 
-    let mut seen = BTreeSet::new();
-    let mut add_idle = |text: String, is_required: bool| {
-        if !seen.insert(text.clone()) {
-            return;
-        }
-        if is_required && criteria.requires_traffic {
-            verdict.failures.push(JobFinding::Idle(text));
-        } else {
-            verdict.remarks.push(Message::warning(text));
-        }
-    };
-    for record in &evidence.faults {
-        if let Some(text) = record.finding() {
-            add_idle(
-                text,
-                record.uncounted.is_none() || !criteria.allows_uncounted,
-            );
-        }
-    }
+    let mut idle: Vec<_> = evidence
+        .faults
+        .iter()
+        .filter_map(FaultRecord::finding)
+        .collect();
     for option in &evidence.idle_servers {
         let advice = "check that the command uses this server";
-        add_idle(format!("{option} met no packet; {advice}"), true);
+        idle.push(format!("{option} met no packet; {advice}"));
     }
     if let Some(advice) = evidence.idle_delays
         && evidence.lacks_packets()
     {
-        let text = format!("no packet was delayed during the test; {advice}");
-        add_idle(text, true);
+        idle.push(format!("no packet was delayed during the test; {advice}"));
+    }
+
+    let mut seen = BTreeSet::new();
+    for text in idle.into_iter().filter(|text| seen.insert(text.clone())) {
+        if criteria.requires_traffic {
+            verdict.failures.push(JobFinding::Idle(text));
+        } else {
+            verdict.remarks.push(Message::warning(text));
+        }
     }
     verdict
 }
@@ -214,18 +204,12 @@ mod tests {
     }
 
     #[test]
-    fn uncounted_fault_fails_unless_the_kernel_is_known_to_lack_counters() {
+    fn uncounted_fault_fails_with_the_way_to_count() {
         let mut evidence = with_fault(FaultCommand::Partition, 0);
         evidence.idle_delays = None;
         evidence.faults[0].uncounted = Some("no nftables".to_owned());
-        for (allows_uncounted, counts) in [(false, [1, 0]), (true, [0, 1])] {
-            let criteria = JobCriteria {
-                allows_uncounted,
-                ..JobCriteria::default()
-            };
-            let verdict = judge(&evidence, criteria);
-            assert_eq!([verdict.failures.len(), verdict.remarks.len()], counts);
-        }
+        let lines = judge(&evidence, JobCriteria::default()).lines("opt out");
+        assert!(matches!(&lines[..], [line] if line.contains("longhaul kernel build")));
     }
 
     #[test]

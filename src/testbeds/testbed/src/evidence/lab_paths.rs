@@ -28,7 +28,7 @@ impl PathMeter {
             .map(|node| node.net.try_clone())
             .collect::<Result<Vec<_>, _>>()?;
         let mut meter = FaultMeter::default();
-        meter.switch(nodes.iter().enumerate(), &[], |node| {
+        meter.switch(nodes.iter().enumerate(), &[], &[], |node| {
             run_in(&networks[node], || {
                 PacketCounter::on_node(TableLifetime::WithSocket)
             })

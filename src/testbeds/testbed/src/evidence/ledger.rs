@@ -1,12 +1,13 @@
 //! The faults of a job, each with its effect. Performs no I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::FaultRecord;
+use super::named_servers::{HostNames, IdleServers};
 use longhaul_agent::protocol::RejectionTally;
 use longhaul_core::topology::NodeIndex;
 use longhaul_network::intended::{ActiveFault, AffectedServices, FaultCommand, PacketClass};
-use longhaul_shaping::ProtocolPorts;
+use longhaul_shaping::TransportProtocol;
 
 /// A record whose command still has a rule in force.
 struct OpenRecord {
@@ -22,15 +23,45 @@ pub(super) struct FaultLedger {
     open: Vec<OpenRecord>,
     /// The record of each rejection by its key, with the connections that each server has counted.
     rejections: BTreeMap<String, (usize, BTreeMap<usize, u64>)>,
+    /// The idle servers by the index of their record.
+    idle: BTreeMap<usize, IdleServers>,
+    /// The TCP segments whose acknowledgements have met a fault, by the index of its record.
+    acknowledged: BTreeMap<usize, u64>,
+    pub(super) host_names: HostNames,
 }
 
 impl FaultLedger {
-    pub(super) fn records(&self) -> &[FaultRecord] {
-        &self.records
+    pub(super) fn records(&self) -> Vec<FaultRecord> {
+        let mut records = self.records.clone();
+        for (index, servers) in &self.idle {
+            records[*index].idle_servers = servers.list();
+        }
+        for (index, segments) in &self.acknowledged {
+            if records[*index].affected == 0 {
+                records[*index].affected = *segments;
+            }
+        }
+        records
     }
 
     pub(super) fn add(&mut self, path: (NodeIndex, NodeIndex), class: PacketClass, packets: u64) {
-        let matching: Vec<usize> = self
+        if packets == 0 {
+            return;
+        }
+        for index in self.meet(path, class) {
+            self.records[index].affected += packets;
+        }
+        // A fault in the other direction reaches the sender through its acknowledgements.
+        if class.protocol == TransportProtocol::Tcp.number() {
+            for index in self.meet((path.1, path.0), class.reversed()) {
+                *self.acknowledged.entry(index).or_default() += packets;
+            }
+        }
+    }
+
+    /// Returns the records of the faults that affect these packets, and marks their server as used.
+    fn meet(&mut self, path: (NodeIndex, NodeIndex), class: PacketClass) -> Vec<usize> {
+        let mut matching: Vec<usize> = self
             .open
             .iter()
             .filter(|open| {
@@ -45,16 +76,13 @@ impl FaultLedger {
         let is_cut = matching
             .iter()
             .any(|index| self.records[*index].command == FaultCommand::Partition);
-        for index in matching {
-            let record = &mut self.records[index];
-            if !is_cut || record.command != FaultCommand::Set {
-                record.affected += packets;
-                let used = [class.source_port, class.destination_port];
-                record.idle_ports.retain(|[first, last]| {
-                    packets == 0 || !used.iter().any(|port| (first..=last).contains(&port))
-                });
+        matching.retain(|index| !is_cut || self.records[*index].command != FaultCommand::Set);
+        for index in &matching {
+            if let Some(idle) = self.idle.get_mut(index) {
+                idle.note_packets(class);
             }
         }
+        matching
     }
 
     /// Enters a fault whose effect was counted elsewhere. It replaces its own active record.
@@ -79,12 +107,16 @@ impl FaultLedger {
         let Some((index, servers)) = self.rejections.get_mut(&tally.key) else {
             return;
         };
-        let known = servers.entry(server).or_default();
+        servers.insert(server, tally.total);
         let record = &mut self.records[*index];
-        record.affected += tally.total.saturating_sub(*known);
-        *known = tally.total.max(*known);
+        record.affected = servers.values().sum();
         if tally.uncounted.is_some() {
             record.uncounted.clone_from(&tally.uncounted);
+        }
+        if let Some(idle) = self.idle.get_mut(index) {
+            for server in &tally.used_servers {
+                idle.note_rejected(*server);
+            }
         }
     }
 
@@ -120,10 +152,7 @@ impl FaultLedger {
                 let entry = (self.records.len(), BTreeMap::new());
                 self.rejections.insert(group[0].key.clone(), entry);
             }
-            let record = FaultRecord {
-                idle_ports: named_ports(group),
-                ..FaultRecord::new(group[0].command, &describe(group), 0)
-            };
+            let record = FaultRecord::new(group[0].command, &describe(group), 0);
             // A timeline may return to its faults any number of times.
             let earlier = self.records.iter().position(|known| {
                 known.command == FaultCommand::Timeline && known.fault == record.fault
@@ -133,7 +162,11 @@ impl FaultLedger {
                 rules: group.iter().copied().map(identify).collect(),
                 paths: Vec::new(),
             });
-            self.records.extend(earlier.is_none().then_some(record));
+            if earlier.is_none() {
+                let servers = IdleServers::new(group, &self.host_names);
+                self.idle.insert(self.records.len(), servers);
+                self.records.push(record);
+            }
         }
         for open in &mut self.open {
             open.rules
@@ -146,24 +179,6 @@ impl FaultLedger {
         }
         self.open.retain(|open| !open.rules.is_empty());
     }
-}
-
-/// Returns the ranges of ports that a command names and that are counted, if there are several.
-/// TCP and UDP share a range, as a number stands for both.
-fn named_ports(group: &[&ActiveFault]) -> Vec<[u16; 2]> {
-    let mut ranges = BTreeSet::new();
-    for fault in group {
-        let counted = fault.paths.values().flat_map(AffectedServices::ports);
-        for (transport, range) in counted {
-            if fault.only.contains(&ProtocolPorts::Port(transport, range)) {
-                ranges.insert([range.first(), range.last()]);
-            }
-        }
-    }
-    if ranges.len() < 2 {
-        return Vec::new();
-    }
-    Vec::from_iter(ranges)
 }
 
 fn describe(group: &[&ActiveFault]) -> String {

@@ -4,21 +4,25 @@
 //! through which all changes pass reads these counters at each change, and credits the new packets
 //! to the faults that were in force for them.
 
+mod impaired_traffic;
 mod judgement;
 mod lab_paths;
 mod ledger;
+mod named_servers;
 mod packet_counter;
 mod record;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use self::impaired_traffic::ImpairedTraffic;
 pub use self::judgement::{JobCriteria, JobEvidence, JobFinding, JobVerdict, judge};
 pub use self::lab_paths::PathMeter;
 use self::ledger::FaultLedger;
+pub use self::named_servers::HostNames;
 pub use self::packet_counter::PacketCounter;
 pub use self::record::{EffectUnit, FaultRecord};
 use longhaul_agent::protocol::{NodeStatus, RejectionTally};
@@ -72,8 +76,8 @@ pub struct FaultMeter {
     counters: Vec<(usize, io::Result<PacketCounter>)>,
     addresses: BTreeMap<IpAddr, NodeIndex>,
     packets: BTreeMap<(NodeIndex, NodeIndex), u64>,
-    /// The paths whose packets add to `impaired`.
-    impaired_paths: Vec<Vec<bool>>,
+    /// The packets that add to `impaired`.
+    traffic: ImpairedTraffic,
     impaired: u64,
     has_failed: bool,
 }
@@ -102,7 +106,7 @@ impl FaultMeter {
                 {
                     *self.packets.entry((from, to)).or_default() += count;
                     self.ledger.add((from, to), class, count);
-                    if self.impaired_paths.get(from).and_then(|row| row.get(to)) == Some(&true) {
+                    if self.traffic.includes((from, to), class) {
                         self.impaired += count;
                     }
                 }
@@ -110,58 +114,50 @@ impl FaultMeter {
         }
     }
 
-    /// Replaces the nodes and faults, after [`Self::collect`]. `open` is called for each new ID.
+    /// Replaces the nodes, their rows and the faults, after [`Self::collect`]. `open` is called for
+    /// each new ID.
     pub fn switch<'a>(
         &mut self,
         nodes: impl Iterator<Item = (usize, &'a Node)>,
+        rows: &[Row],
         faults: &[ActiveFault],
         open: impl Fn(usize) -> io::Result<PacketCounter>,
     ) {
-        let mut known: BTreeMap<_, _> = self.counters.drain(..).collect();
+        let (ids, nodes): (Vec<_>, Vec<_>) = nodes.unzip();
         self.addresses.clear();
-        for (index, (id, node)) in nodes.enumerate() {
-            let ports = faults
-                .iter()
-                .flat_map(|fault| fault.paths.range((index, 0)..(index + 1, 0)))
-                .flat_map(|(_, services)| services.ports());
-            let counter = known.remove(&id).unwrap_or_else(|| open(id));
-            self.counters
-                .push((id, counter.and_then(|counter| counter.with_ports(ports))));
+        for (index, node) in nodes.iter().enumerate() {
             self.addresses
                 .extend(node.prefixes().iter().map(|prefix| (prefix.addr(), index)));
         }
-        self.ledger.switch(faults);
-    }
+        self.traffic = ImpairedTraffic::new(&nodes, rows, &self.addresses);
 
-    /// Takes the rows of the current nodes. [`TrafficEvidence::packets`] then covers both
-    /// directions of each pair of nodes that they impair in either.
-    pub fn follow_rows(&mut self, rows: &[Row]) {
-        let count = self.counters.len();
-        self.impaired_paths = vec![vec![false; count]; count];
-        for (from, row) in rows.iter().enumerate().take(count) {
-            let impaired = row
-                .paths
-                .iter()
-                .filter(|path| !path.impairment.is_nothing());
-            let selectors = impaired.flat_map(|path| &path.selectors);
-            let receivers: Option<Vec<NodeIndex>> = selectors
-                .map(|selector| self.addresses.get(&selector.prefix.addr()).copied())
-                .collect();
-            // Another address, or a downlink, can concern any node.
-            let receivers = match (receivers, &row.downlink) {
-                (Some(nodes), None) => nodes,
-                _ => (0..count).collect(),
-            };
-            for to in receivers {
-                self.impaired_paths[from][to] = true;
-                self.impaired_paths[to][from] = true;
+        let mut ports = vec![BTreeSet::new(); ids.len()];
+        for (&(from, to), services) in faults.iter().flat_map(|fault| &fault.paths) {
+            for node in [from, to] {
+                if let Some(ports) = ports.get_mut(node) {
+                    ports.extend(services.ports());
+                }
             }
         }
+
+        let mut known: BTreeMap<_, _> = self.counters.drain(..).collect();
+        for (index, (id, ports)) in ids.into_iter().zip(ports).enumerate() {
+            let ports = ports.into_iter().chain(self.traffic.ports(index));
+            let counter = known.remove(&id).unwrap_or_else(|| open(id));
+            self.counters
+                .push((id, counter.and_then(|counter| counter.with_ports(ports))));
+        }
+        self.ledger.switch(faults);
     }
 
     /// Lets the faults from the index `first` to the latest affect nothing.
     pub fn allow_idle(&mut self, first: usize) {
         self.ledger.allow_idle(first);
+    }
+
+    /// Takes the names of the hosts that the next faults select.
+    pub fn name_hosts(&mut self, names: HostNames) {
+        self.ledger.host_names.extend(names);
     }
 
     pub fn counts_packets(&self) -> bool {
@@ -193,7 +189,7 @@ impl FaultMeter {
 
     pub fn evidence(&self) -> TrafficEvidence {
         TrafficEvidence {
-            faults: self.ledger.records().to_vec(),
+            faults: self.ledger.records(),
             packets: (!self.has_failed).then_some(self.impaired),
         }
     }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use longhaul_measure::MAGIC;
+use longhaul_measure::{MAGIC, TEST_HOP_LIMIT};
 use longhaul_network::intended::PacketClass;
 use longhaul_shaping::{IpFamily, PortRange, TransportProtocol};
 use longhaul_tc::nftables::PacketField::{
@@ -87,6 +87,7 @@ impl PacketCounter {
         lifetime: TableLifetime,
     ) -> io::Result<Self> {
         ignored.push(Rule::default().when(Protocol, &[IGMP]));
+        ignored.extend(Rule::hop_limit(TEST_HOP_LIMIT));
         for [protocol, request, reply] in ECHOES {
             let icmp = Rule::default().when(Protocol, &[protocol]);
             ignored.push(icmp.clone().echo_payload(&MAGIC));

@@ -31,8 +31,8 @@ pub struct FaultRecord {
     pub uncounted: Option<String>,
     /// False if the test expects that the fault may affect nothing.
     pub requires_traffic: bool,
-    /// The first and last port of each range that the fault names, and that has met no packet.
-    pub idle_ports: Vec<[u16; 2]>,
+    /// The ports and hosts that the fault names, and that have met no traffic, such as `port 80`.
+    pub idle_servers: Vec<String>,
 }
 
 impl Serialize for FaultRecord {
@@ -46,7 +46,7 @@ impl Serialize for FaultRecord {
             "active": self.is_active,
             "uncounted": self.uncounted,
             "requires_traffic": self.requires_traffic,
-            "idle_ports": self.idle_ports,
+            "idle_servers": self.idle_servers,
             "finding": self.finding(),
         });
         document.serialize(serializer)
@@ -74,7 +74,7 @@ impl FaultRecord {
             is_active: false,
             uncounted: None,
             requires_traffic: true,
-            idle_ports: Vec::new(),
+            idle_servers: Vec::new(),
         }
     }
 
@@ -82,7 +82,7 @@ impl FaultRecord {
         self.affected > 0 && self.unit != EffectUnit::Programs
     }
 
-    /// Describes the fault if it, or one of its ports, should have affected something, but has not.
+    /// Describes the fault if it, or one of its servers, should have affected something, but has not.
     pub fn finding(&self) -> Option<String> {
         if !self.requires_traffic {
             return None;
@@ -90,18 +90,18 @@ impl FaultRecord {
         if self.affected == 0 {
             return Some(format!("{self}; {}", self.advice()));
         }
-        let ports = match self.idle_ports.first()? {
-            [first, last] if first == last => format!("port {first}"),
-            [first, last] => format!("ports {first}-{last}"),
-        };
+        let server = OneLine(self.idle_servers.first()?);
         Some(format!(
-            "`{}` met no traffic on {ports}; check that the test uses each of its ports",
+            "`{}` met no traffic on {server}; check that the test uses each of its ports and hosts",
             OneLine(&self.fault)
         ))
     }
 
     fn advice(&self) -> &'static str {
         match self.unit {
+            _ if self.uncounted.is_some() => {
+                "counting needs nftables, which `longhaul kernel build` adds for virtual time"
+            }
             EffectUnit::Packets => "check that the test uses these paths while the fault lasts",
             EffectUnit::Connections => {
                 "check that the test connects while the fault lasts, and name the server's own \

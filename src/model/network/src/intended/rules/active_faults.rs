@@ -105,7 +105,7 @@ impl Rules {
             target: rejection.description,
             effect: None,
             paths: BTreeMap::new(),
-            only: Vec::new(),
+            only: rejection.only,
         }));
         faults
     }

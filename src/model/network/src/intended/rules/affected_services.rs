@@ -19,6 +19,24 @@ pub struct PacketClass {
     pub destination_port: u16,
 }
 
+impl PacketClass {
+    /// Returns the class of the replies.
+    #[must_use]
+    pub const fn reversed(self) -> Self {
+        Self {
+            source: self.destination,
+            destination: self.source,
+            protocol: self.protocol,
+            source_port: self.destination_port,
+            destination_port: self.source_port,
+        }
+    }
+
+    pub fn belongs_to(self, service: ProtocolPorts) -> bool {
+        rank(service, self).is_some()
+    }
+}
+
 /// Marks each service of a path as affected or not. [`ProtocolPorts::All`] stands for the rest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AffectedServices(BTreeMap<ProtocolPorts, bool>);
@@ -53,6 +71,13 @@ impl AffectedServices {
             *is_affected = ports.selects(*service);
         }
         services
+    }
+
+    /// Selects the services that `row` impairs on the path to `receiver`.
+    pub fn impaired(row: &Row, receiver: &Node) -> Self {
+        Self::select(row, receiver, |service, treatment| {
+            treatment != Treatment::Exempt && !impairment_of(row, receiver, service).is_nothing()
+        })
     }
 
     /// Selects among the services from the node of `row` to `receiver`.
@@ -107,9 +132,18 @@ impl AffectedServices {
             .is_some_and(|(_, is_affected)| is_affected)
     }
 
+    /// Returns `true` if `service` has an entry of its own, on which [`Self::includes`] can depend.
+    pub fn tells_apart(&self, service: ProtocolPorts) -> bool {
+        self.is_mixed() && self.0.contains_key(&service)
+    }
+
+    fn is_mixed(&self) -> bool {
+        self.0.values().min() != self.0.values().max()
+    }
+
     /// Returns the ports on which the result of [`Self::includes`] can depend.
     pub fn ports(&self) -> impl Iterator<Item = (TransportProtocol, PortRange)> {
-        let is_mixed = self.0.values().min() != self.0.values().max();
+        let is_mixed = self.is_mixed();
         self.0.keys().filter_map(move |service| match *service {
             ProtocolPorts::Port(transport, ports) if is_mixed && !ports.is_full() => {
                 Some((transport, ports))

@@ -235,6 +235,8 @@ pub struct ActiveRejection {
     /// The connections in words, such as `connections to db:5432 from app`.
     pub description: String,
     pub document: Value,
+    /// The services that the user named.
+    pub(super) only: Vec<ProtocolPorts>,
     until: Option<Expiry>,
 }
 
@@ -254,6 +256,7 @@ impl Rules {
                 drops_open: settings.drops_open,
                 description: cut.to_string(),
                 document: cut.document(settings),
+                only: cut.ports.only.clone(),
                 until: cut.until,
             })
         })
