@@ -1,4 +1,4 @@
-# An inventory of hosts. Put in your own: longhaul reaches them with your ssh, and delays packets between their addresses.
+# An inventory of hosts. Put in your own: longhaul reaches them with your ssh, and delays all traffic in the networks of these addresses.
 apiVersion: longhaul/v1
 testbed: edge
 hosts:

@@ -23,7 +23,9 @@ use longhaul_core::topology::NodeName;
 use longhaul_jobs::supervision::SignalQueue;
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::{Expiry, IntendedNetwork, NetworkChanges, Regions, RuleChange};
+use longhaul_shaping::Row;
 use longhaul_testbed::lab_settings::LabSettings;
+use longhaul_testbed::ownership::MatrixOwner;
 use longhaul_testbed::port::{
     ConnectPurpose, ConnectedTestbed, MonitorEvent, TestbedSelection, UnresolvedDelays,
     this_command, writes,
@@ -79,6 +81,10 @@ pub(super) struct ApplyArgs {
 }
 
 impl ApplyArgs {
+    pub(super) fn source_name(&self) -> String {
+        self.matrix.source_name()
+    }
+
     /// Reads the delays for `selection`, and warns of the nodes and the traffic that they miss.
     pub(super) fn read_delays(
         &self,
@@ -171,9 +177,11 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         return super::dry_run::run(&mut testbed, &intended, &choices, &args.json, out);
     }
     let stay = args.stay.time().filter(|_| !keeps_delays);
-    let note = claim(&mut testbed, "apply", stay.is_some())?;
+    let rows = intended.to_rows(testbed.nodes());
+    let matrix = (delays.place.as_str(), Some(rows.as_slice()));
+    let note = claim(&mut testbed, "apply", matrix, stay.is_some())?;
     RealDelays::record(&mut testbed)?;
-    let changes = testbed.changes_to(&intended.to_rows(testbed.nodes()))?;
+    let changes = testbed.changes_to(&rows)?;
     let outcome = apply_intended(testbed.testbed(), &intended, &choices)
         .map_err(|error| with_refresh_advice(error, testbed.testbed()))?;
     let mut ending = String::new();
@@ -252,13 +260,20 @@ fn changes_by(
     testbed.changes_to(&rows).ok()
 }
 
-/// Locks the nodes for this command. Returns a message if the command will replace delays that
-/// an earlier `--detach` left in place.
+/// Locks the nodes for this command, which gives them the `rows` of `file`, or a timeline. Returns a
+/// message if the command will replace delays that an earlier `--detach` left in place.
 pub(super) fn claim(
     testbed: &mut ConnectedTestbed,
     verb: &str,
+    (file, rows): (&str, Option<&[Row]>),
     will_detach: bool,
 ) -> anyhow::Result<Option<MonitorEvent>> {
+    // This comes before the claim, which stops the process that follows containers.
+    let owner = MatrixOwner::this_command(file, false);
+    let foreign = testbed
+        .take_over(owner.clone(), rows)?
+        .filter(|earlier| !owner.has_same_operator(earlier));
+
     let holder = this_command(verb);
     if will_detach {
         testbed.claim_to_detach(&holder)?;
@@ -272,12 +287,15 @@ pub(super) fn claim(
             format!(", but not those of its further members {names}")
         });
     // Delays that this command holds end with it, and the earlier ones do not return.
-    let label = if will_detach {
+    let label = if will_detach && foreign.is_none() {
         Message::note
     } else {
         Message::warning
     };
-    let text = format!("this replaces the existing delays of {testbed}{others}");
+    let text = match foreign {
+        Some(earlier) => format!("this replaces {earlier} on {testbed}{others}"),
+        None => format!("this replaces the existing delays of {testbed}{others}"),
+    };
     Ok(replaces.then(|| MonitorEvent::Note(label(text))))
 }
 

@@ -5,17 +5,20 @@ use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::anyhow;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::apply_and_clear::{ApplyArgs, delay_range, notes};
 use super::exit_codes::yes_or_no;
 use super::output_formatting::to_json;
+use longhaul_agent_client::inventory::Inventory;
 use longhaul_console::output;
 use longhaul_core::formats;
+use longhaul_core::log::OrLog;
 use longhaul_core::message::{Message, Role};
 use longhaul_core::storage::run_memory::{MemoryError, RunMemory};
+use longhaul_testbed::ownership::MatrixOwner;
 use longhaul_testbed::port::{ConnectPurpose, writes};
 use longhaul_testbed::refresh::{RefreshHistory, RefreshOutcome};
 use longhaul_testbed::{ErrorKind, TestbedError};
@@ -31,6 +34,14 @@ struct RefreshState {
     history: RefreshHistory,
     /// The notes and warnings of the last run.
     remarks: BTreeSet<String>,
+    /// The hosts of the last valid inventory.
+    hosts: Option<Inventory>,
+}
+
+enum RefreshError {
+    /// A file cannot be read, or does not fit the nodes.
+    Input(anyhow::Error),
+    Other(anyhow::Error),
 }
 
 /// A completed refresh.
@@ -55,18 +66,30 @@ pub(super) fn run(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
         Ok(refresh) => {
             let code = report(args, refresh, &mut state.history, is_watched, out)?;
             state.remarks.clear();
+            state.hosts = args.target.inventory().cloned();
             Ok(code)
         }
-        Err(error) if is_obstacle(&error) => {
+        Err(RefreshError::Input(error) | RefreshError::Other(error)) if is_obstacle(&error) => {
+            // Some hosts may still have the matrix of this job.
+            renew(args, None);
             let why = format!("{error:#}");
-            output::summarize(out, false, state.history.record_obstacle(&why, is_watched))?;
-            let document = json!({ "not_refreshed": why });
-            args.json
-                .beside_text()
-                .write(|| to_json(formats::APPLY, document))?;
-            Ok(ExitCode::from(1))
+            report_obstacle(
+                args,
+                &why,
+                state.history.record_obstacle(&why, is_watched),
+                out,
+            )
         }
-        Err(error) => Err(error),
+        Err(RefreshError::Input(error)) if renew(args, state.hosts.as_ref()) => {
+            let why = format!("{error:#}; the hosts keep the last good matrix");
+            report_obstacle(
+                args,
+                &why,
+                state.history.record_input_error(&why, is_watched),
+                out,
+            )
+        }
+        Err(RefreshError::Input(error) | RefreshError::Other(error)) => Err(error),
     };
 
     state.remarks.extend(output::remarks());
@@ -87,21 +110,60 @@ fn is_obstacle(error: &anyhow::Error) -> bool {
     matches!(kind, Some(ErrorKind::Held | ErrorKind::NoNodes))
 }
 
-fn refresh(args: &ApplyArgs) -> anyhow::Result<Refresh> {
+fn report_obstacle(
+    args: &ApplyArgs,
+    why: &str,
+    news: Option<Message>,
+    out: &mut dyn Write,
+) -> anyhow::Result<ExitCode> {
+    output::summarize(out, false, news)?;
+    let document = json!({ "not_refreshed": why });
+    args.json
+        .beside_text()
+        .write(|| to_json(formats::APPLY, document))?;
+    Ok(ExitCode::from(1))
+}
+
+/// Renews the matrix that this job has given to hosts, and returns `true` if any has it. The
+/// `known` hosts take the place of an inventory that cannot be read.
+fn renew(args: &ApplyArgs, known: Option<&Inventory>) -> bool {
+    let Some(stay) = args.stay.time() else {
+        return false;
+    };
+    if !args.target.has_inventory_or(known) {
+        return false;
+    }
+
+    let owner = MatrixOwner::this_command(&args.source_name(), true);
+    let renewed = args.target.select(&args.kube).and_then(|selection| {
+        let mut testbed = selection.connect(ConnectPurpose::Change)?;
+        Ok(testbed.renew(&owner, stay)?)
+    });
+    renewed.or_log("cannot renew the last matrix") > Some(0)
+}
+
+fn refresh(args: &ApplyArgs) -> Result<Refresh, RefreshError> {
+    let other = |error: TestbedError| RefreshError::Other(error.into());
     let stay = args.stay.time();
-    let mut selection = args.target.select(&args.kube)?;
-    ensure!(
-        stay.is_some() || selection.keeps_delays(),
-        "--refresh needs the time for which the delays outlast this run; add it, as in --for 1h"
-    );
-    let delays = args.read_delays(&mut *selection, ConnectPurpose::Refresh)?;
+    let mut selection = args
+        .target
+        .select(&args.kube)
+        .map_err(RefreshError::Input)?;
+    if stay.is_none() && !selection.keeps_delays() {
+        return Err(RefreshError::Other(anyhow!(
+            "--refresh needs the time for which the delays outlast this run; add it, as in --for 1h"
+        )));
+    }
+    let delays = args
+        .read_delays(&mut *selection, ConnectPurpose::Refresh)
+        .map_err(RefreshError::Input)?;
 
     if let Some(stay) = stay
         && let Some(declaration) = selection
             .cluster()
             .and_then(|cluster| cluster.declaration())
     {
-        let outcome = declaration.refresh_declared(&delays, stay)?;
+        let outcome = declaration.refresh_declared(&delays, stay).map_err(other)?;
         return Ok(Refresh {
             outcome,
             source: delays.place,
@@ -111,9 +173,12 @@ fn refresh(args: &ApplyArgs) -> anyhow::Result<Refresh> {
 
     let mut testbed = args
         .target
-        .connect_for(&*selection, ConnectPurpose::Refresh)?;
-    let intended = testbed.fit_with_spares(delays.table.clone(), &delays.place)?;
-    let outcome = testbed.refresh(&delays, &intended, stay)?;
+        .connect_for(&*selection, ConnectPurpose::Refresh)
+        .map_err(RefreshError::Input)?;
+    let intended = testbed
+        .fit_with_spares(delays.table.clone(), &delays.place)
+        .map_err(|error| RefreshError::Input(error.into()))?;
+    let outcome = testbed.refresh(&delays, &intended, stay).map_err(other)?;
     Ok(Refresh {
         outcome,
         source: format!("{}, {}", delays.place, delay_range(intended.matrix())),

@@ -189,6 +189,20 @@ impl TestbedSelectionArgs {
         self.hosts.is_list()
     }
 
+    /// Returns the hosts or containers that were selected.
+    pub(super) fn inventory(&self) -> Option<&Inventory> {
+        self.hosts.inventory.get().map(AsRef::as_ref)
+    }
+
+    /// Returns `true` if hosts or containers were selected. If their inventory could not be read,
+    /// `known` takes its place.
+    pub(super) fn has_inventory_or(&self, known: Option<&Inventory>) -> bool {
+        if let Some(known) = known {
+            self.hosts.inventory.get_or_init(|| Box::new(known.clone()));
+        }
+        self.inventory().is_some()
+    }
+
     /// Returns the names of the hosts that were selected, if there are paths between them.
     pub(super) fn host_names(&self) -> Vec<String> {
         match self.hosts.inventory.get() {
@@ -309,7 +323,7 @@ impl RemoteTestbedArgs {
             .transpose()
     }
 
-    /// Connects to `selection`. For nodes that are given only by name, prints what was found.
+    /// Connects to `selection`. For hosts and containers, prints the addresses that were found.
     pub(super) fn connect_for(
         &self,
         selection: &dyn TestbedSelection,
@@ -319,7 +333,7 @@ impl RemoteTestbedArgs {
             self.require_paths()?;
         }
         let mut testbed = selection.connect(purpose)?;
-        if self.is_list()? {
+        if self.inventory()?.is_some() {
             output::eprint(testbed.discovered().into_iter().map(Message::progress));
         }
         output::eprint(testbed.layout_warnings());

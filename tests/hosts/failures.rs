@@ -97,19 +97,9 @@ fn ssh_errors_leave_hosts_unchanged() {
 }
 
 #[test]
-fn interface_is_chosen_from_routes() {
+fn swapped_addresses_are_refused() {
     in_own_namespaces(|| {
         let fixture = Fixture::new(2);
-        fixture.on(0, "ip link add br9 type bridge");
-        fixture.on(0, "ip link set br9 up");
-        fixture.on(0, "ip route add 10.200.0.0/16 dev br9");
-        fixture.inventory("edge.yaml", by_v4, |host| {
-            let further = if host == 1 { ", 10.200.0.1" } else { "" };
-            format!("addresses: [{}{further}]", v4(host))
-        });
-        let (table, _) = fixture.run_expecting(&["status", "--hosts", "edge.yaml"], 1);
-        let expected = "the other nodes are behind different interfaces (10.9.0.2 via eth0, 10.200.0.1 via br9); specify the one to impair";
-        assert!(table.contains(expected), "{table}");
         fixture.inventory("swapped.yaml", by_v4, |host| {
             format!("interface: eth0, addresses: [{}]", v4(1 - host))
         });
@@ -186,11 +176,13 @@ fn panic_command_clears_reachable_hosts() {
         let during = fixture.network_state(0);
         let (would, _) = fixture.run_expecting(&["panic", "--hosts", "edge.yaml", "--dry-run"], 2);
         assert!(
-            would.contains("n1: would stop: the agent daemon for eth0 (process "),
+            would.contains("n1: would stop: the agent daemon for this host (process "),
             "{would}"
         );
         assert!(
-            would.contains("n2: would kill: the agent daemon for eth0, which is not responding\n"),
+            would.contains(
+                "n2: would kill: the agent daemon for this host, which is not responding\n"
+            ),
             "{would}"
         );
         assert_eq!(
@@ -200,12 +192,12 @@ fn panic_command_clears_reachable_hosts() {
         );
         let (did, _) = fixture.run_expecting(&["panic", "--hosts", "edge.yaml"], 2);
         assert!(
-            did.contains("n1: stopped: the agent daemon for eth0 (process "),
+            did.contains("n1: stopped: the agent daemon for this host (process "),
             "{did}"
         );
         assert!(
             did.contains(
-                "n2: killed: the agent daemon for eth0, which did not respond (processes "
+                "n2: killed: the agent daemon for this host, which did not respond (processes "
             ),
             "{did}"
         );

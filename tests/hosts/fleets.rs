@@ -184,16 +184,10 @@ fn doctor_finds_what_would_defeat_a_change() {
         site.shell_on(0, "tc qdisc add dev eth0 clsact; tc filter add dev eth0 egress pref 11 u32 match u32 0 0 classid 1:1");
         site.shell_on(1, "tc qdisc add dev eth0 ingress");
         site.fixture
-            .inventory("typo.yaml", crate::fixture::by_v4, |host| {
-                format!("addresses: [10.9.0.{}]", 3 - host)
-            });
+            .inventory("edge.yaml", crate::fixture::by_v4, |_| String::new());
 
-        let printed = site.run("doctor --hosts typo.yaml", 1);
+        let printed = site.run("doctor --hosts edge.yaml", 1);
         assert_line(&printed, &["warning: on n1 (eth0)", "egress filter"]);
-        assert_line(
-            &printed,
-            &["warning: `n1` has 10.9.0.1 instead of 10.9.0.3"],
-        );
         assert_line(&printed, &["n2: ", "ingress qdisc"]);
     });
 }

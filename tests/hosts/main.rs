@@ -1,6 +1,7 @@
 //! Tests of ssh hosts with the real binary, ssh and sshd, in network namespaces.
 #![allow(clippy::unwrap_used)]
 
+mod addresses;
 #[path = "../support/bridged_nodes.rs"]
 mod bridged_nodes;
 mod claims;
@@ -20,6 +21,7 @@ mod members;
 mod missing;
 mod names;
 mod networks;
+mod owners;
 mod programs;
 mod recording;
 mod refresh;

@@ -339,7 +339,7 @@ fn lost_hosts_fail_only_their_paths() {
         // The exact message depends on which process is found dead first.
         let killed = text.lines().any(|line| {
             line.starts_with("missing: n3 and the 6 paths to and from it: ")
-                && line.contains("the agent daemon for eth0 exited")
+                && line.contains("the agent daemon for this host exited")
         });
         let silent = "missing: n4 and the 6 paths to and from it: ssh: Timeout, server 10.9.0.4 not responding";
         assert!(killed && text.contains(silent), "{text}");

@@ -122,12 +122,10 @@ fn hosts_without_delays_do_not_pass() {
 }
 
 #[test]
-fn printed_end_is_the_earliest() {
+fn last_end_counts() {
     in_own_namespaces(|| {
-        let mut site = Site::new(Layout::Flat, 3);
+        let site = Site::new(Layout::Flat, 3);
         site.run("apply net.csv --for 3w --hosts h1,h2,h3", 0);
-        site.fixture.shut_down(2);
-        site.fixture.boot(2);
 
         let latest = SystemTime::now() + Duration::from_mins(20);
         for command in [
@@ -253,7 +251,7 @@ fn hosts_leave_and_join() {
         site.run("heal --hosts h1,h2,h3", 0);
 
         site.write_matrix("net.csv", 2);
-        assert_line(&site.run(REFRESH, 2), &["does not list the node `h3`"]);
+        assert_line(&site.run(REFRESH, 1), &["does not list the node `h3`"]);
     });
 }
 

@@ -70,6 +70,8 @@ struct Loop {
     /// The round trips that the second operator has set, and the pairs that are cut.
     settings: BTreeMap<Pair, u32>,
     cuts: Vec<Pair>,
+    /// True if the last run has found an error in the file.
+    has_input_error: bool,
     /// The number of incidents of each kind so far.
     incidents: BTreeMap<&'static str, usize>,
 }
@@ -95,6 +97,7 @@ impl Loop {
             matrix: pairs().map(|pair| (pair, ROUND_TRIPS_MS[1])).collect(),
             settings: BTreeMap::new(),
             cuts: Vec::new(),
+            has_input_error: false,
             incidents: BTreeMap::new(),
         };
         this.site.fixture.write("net.csv", &this.matrix_text());
@@ -279,14 +282,19 @@ impl Loop {
         self.site.fixture.write("net.csv", &text[..length]);
         self.count("half a file", &length.to_string());
 
-        let printed = self.site.run(CRON_LINE, 2);
-        assert!(printed.contains("net.csv"), "{printed}");
+        let printed = self.site.run(CRON_LINE, 1);
+        let is_repeated = std::mem::replace(&mut self.has_input_error, true) && printed.is_empty();
+        assert!(printed.contains("net.csv") || is_repeated, "{printed}");
+        assert_eq!(self.site.run(CRON_LINE, 1), "");
         self.judge_paths();
         self.site.fixture.write("net.csv", &text);
     }
 
     fn run_and_judge(&mut self) {
         let mut expected = Vec::new();
+        if std::mem::take(&mut self.has_input_error) {
+            expected.push("testbed `edge` is refreshed again".to_owned());
+        }
         for (index, host) in self.hosts.iter_mut().enumerate() {
             let is_down = host.condition != Condition::Up;
             if is_down && !host.is_lost {
@@ -300,9 +308,8 @@ impl Loop {
 
         let is_any_lost = self.hosts.iter().any(|host| host.is_lost);
         let printed = self.site.run(CRON_LINE, is_any_lost.into());
-        // An address that has left the inventory behind is worth a warning.
-        let news = printed.lines().filter(|line| !line.contains("inventory"));
-        let news: Vec<_> = news
+        let news: Vec<_> = printed
+            .lines()
             .map(|line| line.split(" of ").next().unwrap())
             .collect();
         assert_eq!(news, expected);

@@ -303,7 +303,7 @@ fn replay_continues_without_lost_hosts() {
         wait_for_round_trip(&fixture, IS_FAR);
         let text = interrupt(replaying, &log, 1);
         let (killed, silent) = (
-            "the agent has ended: the agent daemon for eth0 exited",
+            "the agent has ended: the agent daemon for this host exited",
             "ssh: Timeout, server 10.9.0.4 not responding",
         );
         for (node, why) in [("n3", killed), ("n4", silent)] {
@@ -412,7 +412,7 @@ fn measurement_during_replay_survives_lost_host() {
             "{text}"
         );
         let missing =
-            "missing: n3 and the 4 paths to and from it: the agent daemon for eth0 exited";
+            "missing: n3 and the 4 paths to and from it: the agent daemon for this host exited";
         assert!(
             text.contains(missing) && text.contains("note: node `n3` was lost at +"),
             "{text}"
@@ -421,7 +421,7 @@ fn measurement_during_replay_survives_lost_host() {
             json(&fixture, "m/run.json")["missing"]["n3"]
                 .as_str()
                 .unwrap()
-                .starts_with("the agent daemon for eth0")
+                .starts_with("the agent daemon for this host")
         );
         let paths: Vec<_> = json(&fixture, "m/replay.json")["results"][1]["paths"]
             .as_array()
@@ -445,9 +445,10 @@ fn replay_ends_once_its_measurement_fails() {
     in_own_namespaces(|| {
         let fixture = Fixture::new(3);
         hosts(&fixture);
-        fixture.inventory("edge.yaml", by_v4, |host| {
-            format!("addresses: [{}]", by_v4(host))
-        });
+        fixture.inventory("edge.yaml", by_v4, |_| String::new());
+        for host in 0..3 {
+            fixture.on(host, "ip -6 address flush dev eth0");
+        }
 
         let arguments = replay("1h", &["--measure", "--ipv6", "--output", "m"]);
         let (_, error) = fixture.run_expecting(&arguments, 2);

@@ -40,12 +40,14 @@ impl Agent {
             target: None,
             baseline: None,
             listed: None,
+            public: std::collections::BTreeMap::new(),
             kept_until: None,
         });
         let membership = Membership {
             own,
             members: members.collect(),
             interfaces: Vec::new(),
+            owner: None,
         };
 
         let settings = HostSettings {
@@ -126,7 +128,7 @@ impl Testbed for Connection<'_> {
                     agent.status = NodeStatus::default();
                     Response::Cleared { operations: 1 }
                 }
-                Request::Detach { seconds } => Response::Detached { seconds },
+                Request::Detach { seconds, .. } => Response::Detached { seconds },
                 other => panic!("unexpected request: {other:?}"),
             };
             self.check(node, is_write).map(|()| response)

@@ -194,7 +194,13 @@ pub(super) fn run(mut args: ReplayArgs, out: &mut dyn Write) -> anyhow::Result<E
         return session.print_objects(&mut testbed, store, stay, out);
     }
 
-    hold::print_events(claim(&mut testbed, "replay", store.is_some())?);
+    let source = args.timeline.source_name();
+    hold::print_events(claim(
+        &mut testbed,
+        "replay",
+        (&source, None),
+        store.is_some(),
+    )?);
     RealDelays::record(&mut testbed)?;
     let protected = Row {
         exclusions: testbed.protected().concat(),

@@ -39,7 +39,7 @@ fn holder(held: &HeldLock) -> Option<InterfaceOwner> {
 /// Stops the daemon that holds an interface lock and waits until the lock is free. With `dry_run`,
 /// only queries the daemon. Returns a description of what was or would be done.
 pub(crate) fn evict(held: &HeldLock, dry_run: bool) -> Result<String, DaemonStopError> {
-    let interface = &held.interface;
+    let interface = crate::host_protocol::daemon_scope(&held.interface);
     if !held.listening {
         return Ok(format!(
             "left alone: the agent for {interface}, because this namespace is a node of a lab"
@@ -80,8 +80,8 @@ pub(crate) fn evict(held: &HeldLock, dry_run: bool) -> Result<String, DaemonStop
             "killed: the agent daemon for {interface}, which did not respond (processes {})",
             pids.join(", ")
         )),
-        (false, []) => Err(DaemonStopError::OtherUser(interface.clone())),
-        (false, _) => Err(DaemonStopError::StillRunning(interface.clone())),
+        (false, []) => Err(DaemonStopError::OtherUser(interface.to_owned())),
+        (false, _) => Err(DaemonStopError::StillRunning(interface.to_owned())),
     }
 }
 

@@ -124,7 +124,11 @@ fn restore(
     let row = state.row.clone();
     new.ask(Request::Apply { row, backend })?;
     let seconds = ends_at.saturating_duration_since(Instant::now()).as_secs();
-    new.ask(Request::Detach { seconds }).map(drop)
+    new.ask(Request::Detach {
+        seconds,
+        may_shorten: false,
+    })
+    .map(drop)
 }
 
 /// Returns the description of the interface's keeper, if there is one.

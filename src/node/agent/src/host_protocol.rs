@@ -10,6 +10,15 @@ use longhaul_shaping::PacketSelector;
 /// The interface name that means those of [`HostSettings::interfaces`]. No real name has a colon.
 pub const ROUTED_INTERFACES: &str = "auto:routes";
 
+/// Returns the words for what a daemon with this interface name impairs.
+pub(crate) fn daemon_scope(interface: &str) -> &str {
+    if interface == ROUTED_INTERFACES {
+        "this host"
+    } else {
+        interface
+    }
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SurveyRequest {
@@ -40,6 +49,8 @@ pub struct HostInterface {
     /// The bridge or bond that this is a port of.
     pub controller: Option<String>,
     pub addresses: Vec<IpAddr>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub link_local: Vec<IpAddr>,
     /// The ways in which other programs' filters may conflict with an impairment.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub caveats: Vec<String>,
@@ -66,6 +77,8 @@ pub struct HostSettings {
     pub stacked: BTreeMap<IpAddr, String>,
     /// The packets of longhaul's own ssh connections, which pass a path that is cut.
     pub control: BTreeSet<PacketSelector>,
+    /// The link-local addresses of the peers, each with an impaired address of its host.
+    pub link_local: BTreeMap<IpAddr, IpAddr>,
     /// The lead of the host's clock over the one that the ends of new rules refer to.
     pub clock_lead_ms: i64,
     /// The testbed's members, in the encoding of `longhaul_testbed`; `None` in a dry run.
@@ -78,6 +91,13 @@ impl HostSettings {
     pub(crate) fn add(&mut self, earlier: &Self) {
         self.interfaces.extend(earlier.interfaces.iter().cloned());
         self.control.extend(&earlier.control);
+        // A host that has a new address of this kind no longer needs its old one.
+        let described: BTreeSet<IpAddr> = self.link_local.values().copied().collect();
+        for (alias, address) in &earlier.link_local {
+            if !described.contains(address) {
+                self.link_local.entry(*alias).or_insert(*address);
+            }
+        }
         for (address, interface) in &earlier.stacked {
             self.stacked
                 .entry(*address)

@@ -54,7 +54,10 @@ pub(super) enum DaemonConnectError {
         pid: i32,
         user: String,
     },
-    #[error("the agent daemon for {interface} (process {pid}) is not responding")]
+    #[error(
+        "the agent daemon for {} (process {pid}) is not responding",
+        crate::host_protocol::daemon_scope(interface)
+    )]
     Timeout { interface: String, pid: i32 },
     /// The keeper has failed to start or has refused the session, with this message.
     #[error("{0}")]

@@ -112,8 +112,13 @@ impl LeaseTable {
     /// Ends all leases that outlive their session. Called when the delays have been cleared or
     /// handed over, or when their interface is gone.
     pub fn cleared(&mut self) {
-        self.detached_until = None;
         self.rules_until = None;
+        self.cancel_detached();
+    }
+
+    /// Forgets the times for which sessions have asked to keep the delays.
+    pub(crate) fn cancel_detached(&mut self) {
+        self.detached_until = None;
         for lease in self.sessions.values_mut() {
             lease.detach_for = None;
         }

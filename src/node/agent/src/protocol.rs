@@ -153,6 +153,9 @@ pub enum Request {
     /// Answered by the agent's daemon.
     Detach {
         seconds: u64,
+        /// True if this time replaces a longer one that another session has asked for.
+        #[serde(default)]
+        may_shorten: bool,
     },
     /// Lock the node against changes by other sessions until [`Request::Release`] or the end of the
     /// session. The agent's daemon answers immediately, with [`Response::Taken`] if another session

@@ -184,8 +184,8 @@ fn relay(
         return Ok(0);
     }
     let why = close_reason.unwrap_or_else(|| {
-        let interface = &config.interface;
-        format!("the agent daemon for {interface} exited, and its delays were removed").into()
+        let scope = crate::host_protocol::daemon_scope(&config.interface);
+        format!("the agent daemon for {scope} exited, and its delays were removed").into()
     });
     fail_all(is_open.then_some(input), pending, &why, output)?;
     Ok(if why.code == FailureCode::Stopped {

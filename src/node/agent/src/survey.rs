@@ -33,6 +33,7 @@ pub(crate) fn run(request: &SurveyRequest) -> Result<Survey, NetlinkError> {
             kind: link.kind.clone().unwrap_or_default(),
             controller: link.controller.and_then(name_of),
             addresses: link::addresses(&mut kernel, link)?,
+            link_local: link::link_local_addresses(&mut kernel, link)?,
             caveats: longhaul_tc::filter_caveats(&mut kernel, link.index)
                 .or_log("cannot list the filters of an interface")
                 .unwrap_or_default(),

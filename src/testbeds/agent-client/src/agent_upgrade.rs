@@ -10,7 +10,7 @@ use super::handshake::HandshakeError;
 use super::session::{Session, SessionEvent};
 use super::ssh::SshCommandBuilder;
 use super::{EXIT_TIMEOUT, HostConnection, HostTestbed, agent_push, ssh_scripts};
-use crate::inventory::Inventory;
+use crate::inventory::{HostAccess, Inventory};
 use longhaul_core::message::Message;
 use longhaul_core::topology::NodeIndex;
 use longhaul_testbed::node_loss::LossKind;
@@ -54,6 +54,8 @@ pub(super) struct SessionStarter {
     pub(super) version: String,
     pub(super) push: Push,
     pub(super) rights: NeededRights,
+    /// True if the client finds the hosts' addresses and interfaces.
+    pub(super) surveys_hosts: bool,
     pub(super) incoming: Sender<(NodeIndex, SessionEvent)>,
 }
 
@@ -87,15 +89,16 @@ impl SessionStarter {
     }
 
     fn command(&self, node: NodeIndex, renew: bool) -> Result<Command, TestbedError> {
+        let host = &self.inventory.hosts[node];
+        let by_route = self.surveys_hosts && host.reach == HostAccess::Program;
         let choice = AgentChoice {
             version: &self.version,
             use_pushed: renew || self.push.copies_first(),
-            by_route: self.inventory.is_name_list(),
+            by_route,
             rights: self.rights,
         };
-        let mut args = ssh_scripts::session_args(&self.inventory, node, renew);
+        let mut args = ssh_scripts::session_args(&self.inventory, node, by_route, renew);
         let keep_awake = longhaul_agent::awake::setting().map_err(|error| error.to_string())?;
-        let host = &self.inventory.hosts[node];
         if keep_awake == Some(true) && !host.reach.is_local() && host.pod.is_none() {
             args.push("--keep-awake".to_owned());
         }

@@ -56,7 +56,7 @@ fn answer(request: &Request) -> Result<Response, String> {
         }),
         Request::Status => Ok(Response::Status(Box::<NodeStatus>::default())),
         Request::Clear => Ok(Response::Cleared { operations: 0 }),
-        Request::Detach { seconds } => Ok(Response::Detached { seconds: *seconds }),
+        Request::Detach { seconds, .. } => Ok(Response::Detached { seconds: *seconds }),
         Request::Apply { row, .. } if row.downlink.is_some() => Err(format!(
             "{NO_AGENT}, so it cannot have a downlink; set a rate on the paths to it instead"
         )),

@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use super::member_state::MemberState;
 use super::{HostConnection, HostTestbed, node_list};
+use crate::inventory::{HostAccess, InterfaceChoice};
 use crate::node_list::HostProblem;
 use longhaul_agent::host_protocol::{ROUTED_INTERFACES, Survey, SurveyRequest};
 use longhaul_agent::protocol::NodeStatus;
@@ -13,6 +14,7 @@ use longhaul_core::message::Message;
 use longhaul_core::topology::NodeIndex;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::layout::{HostLayout, HostView};
+use longhaul_testbed::membership::Member;
 use longhaul_testbed::node_operations::failure_of;
 use longhaul_testbed::phrases::first_items;
 use longhaul_testbed::port::{ConnectPurpose, mismatch};
@@ -130,7 +132,8 @@ impl HostTestbed {
             .enumerate()
             .map(|(node, host)| HostView {
                 name: host.name.to_string(),
-                ssh_names: if inventory.is_name_list() {
+                listed: host.addresses.clone(),
+                ssh_names: if host.reach == HostAccess::Program {
                     [host.ssh.host.clone()]
                         .into_iter()
                         .chain(members.host_names[node].clone())
@@ -146,7 +149,12 @@ impl HostTestbed {
                     .as_ref()
                     .map(|place| place.interface.as_str())
                 {
-                    None | Some(ROUTED_INTERFACES | ALL_INTERFACES) => members.interfaces(node),
+                    None | Some(ROUTED_INTERFACES | ALL_INTERFACES) => match &host.interface {
+                        InterfaceChoice::Named(name) if name != ALL_INTERFACES => {
+                            vec![name.clone()]
+                        }
+                        _ => members.interfaces(node),
+                    },
                     Some(interface) => vec![interface.to_owned()],
                 },
                 ..HostView::default()
@@ -217,6 +225,12 @@ impl HostTestbed {
         if self.starter.inventory.is_name_list() {
             self.refuse_duplicates(&views)?;
         }
+        for (node, host) in self.starter.inventory.hosts.iter().enumerate() {
+            if let Some(known) = members.member(node, &host.name) {
+                unanswered.retain(|name| !views[node].ssh_names.contains(name));
+                recall_public_addresses(&mut views, known);
+            }
+        }
         let mut layout = HostLayout::new(views);
         for (node, names) in observed {
             let mut addresses = layout.resolved(node, &names);
@@ -244,6 +258,7 @@ impl HostTestbed {
         for (node, survey) in self.survey(&request)? {
             layout.hosts[node].survey.routes = survey.routes;
         }
+        layout.select_networks();
         if !unanswered.is_empty() {
             layout.warnings.push(Message::warning(format!("the hosts' resolver did not answer for {}, so any public addresses of these names are left out", first_items(unanswered))));
         }
@@ -252,5 +267,18 @@ impl HostTestbed {
             .extend(members.push_messages.iter().cloned());
         members.layout = layout;
         Ok(())
+    }
+}
+
+/// Gives the names of `member` that no host can resolve now the public addresses that they had.
+fn recall_public_addresses(views: &mut [HostView], member: &Member) {
+    for (name, addresses) in &member.public {
+        let mut answers = views.iter().filter_map(|view| view.survey.names.get(name));
+        if answers.any(|found| found.iter().any(|address| !address.is_loopback())) {
+            continue;
+        }
+        for view in views.iter_mut() {
+            view.survey.names.insert(name.clone(), addresses.clone());
+        }
     }
 }

@@ -10,7 +10,6 @@ use super::node_list::HostProblem;
 use super::{HostTestbed, node_list};
 use crate::inventory::{Host, HostAccess};
 use longhaul_core::log::OrLog;
-use longhaul_core::message::Message;
 use longhaul_core::topology::NodeIndex;
 use longhaul_testbed::layout::{HostLayout, HostView};
 use longhaul_testbed::phrases::first_items;
@@ -30,15 +29,13 @@ impl HostTestbed {
         let mut inventory = self.starter.inventory.clone();
         let is_name_list = inventory.is_name_list();
         let is_holding = !self.recovery.held.is_empty();
-        if is_holding {
-            self.update_reported_addresses(&members.layout);
-        }
 
         let mut reported = self.interfaces.clone();
         let mut problems = HostProblems::new();
         for (node, host) in inventory.hosts.iter_mut().enumerate() {
             let view = &members.layout.hosts[node];
-            if is_name_list && view.is_surveyed() {
+            if view.is_surveyed() {
+                problems.extend(foreign_address(&members.layout, node));
                 let found = members.layout.choose_addresses(node, &answering);
                 host.addresses = members.choose_addresses(node, host, found, is_holding);
                 reported[node] = None;
@@ -51,8 +48,6 @@ impl HostTestbed {
             } else if !self.is_connected(node) {
                 host.addresses = last_addresses(members, node, host);
                 reported[node].take_if(|place| place.addresses.is_empty());
-            } else if let Some(place) = reported[node].as_ref().filter(|_| view.is_surveyed()) {
-                host.addresses = follow_listed(members, node, host, &place.interface);
             }
         }
 
@@ -80,7 +75,7 @@ impl HostTestbed {
 
         let first = problems.first().map(|(_, problem)| problem.to_string());
         members.layout.obstacle = members.interface_conflict().or(first);
-        complete_layout(members, is_name_list);
+        complete_layout(members);
         Ok(problems)
     }
 
@@ -107,24 +102,12 @@ impl HostTestbed {
             .map(|((_, address), _)| address)
             .collect()
     }
-
-    /// Follows the addresses of each named interface, which the handshake has reported only once.
-    fn update_reported_addresses(&mut self, layout: &HostLayout) {
-        for (node, place) in self.interfaces.iter_mut().enumerate() {
-            if let Some(place) = place
-                && let Some(current) = layout.hosts[node].survey.interfaces.get(&place.interface)
-            {
-                place.addresses =
-                    layout.updated_addresses(node, place.addresses.clone(), &current.addresses);
-            }
-        }
-    }
 }
 
 /// Adds the warnings and the ssh connections, which depend on the impaired addresses.
-fn complete_layout(members: &mut MemberState, is_name_list: bool) {
+fn complete_layout(members: &mut MemberState) {
     let layout = &mut members.layout;
-    for (node, host) in layout.hosts.iter().enumerate().filter(|_| is_name_list) {
+    for (node, host) in layout.hosts.iter().enumerate() {
         for interface in layout.settings(node).interfaces {
             tracing::debug!(
                 "[{}] using interface {interface}, as it leads to a peer",
@@ -146,48 +129,32 @@ fn complete_layout(members: &mut MemberState, is_name_list: bool) {
 /// Returns the addresses of a host that does not answer. A refresh leaves out those that another
 /// host has got since.
 fn last_addresses(members: &MemberState, node: NodeIndex, host: &Host) -> Vec<IpAddr> {
-    let stored = members.addresses(node, &host.name);
-    let were_own = members.own_listed_addresses(node, host);
-    let has_moved = were_own.iter().any(|address| !stored.contains(address));
-    let mut addresses = if host.addresses.is_empty() || has_moved {
-        stored
-    } else {
-        host.addresses.clone()
-    };
-
-    if members.purpose == ConnectPurpose::Refresh {
+    let mut addresses = members.addresses(node, &host.name);
+    let is_guessed = addresses.is_empty();
+    if is_guessed {
+        addresses.clone_from(&host.addresses);
+    }
+    if is_guessed || members.purpose == ConnectPurpose::Refresh {
         addresses.retain(|address| !members.layout.owners.contains_key(address));
     }
     addresses
 }
 
-/// Returns the addresses of a host of an inventory, with a warning if it has left the listed ones.
-fn follow_listed(
-    members: &mut MemberState,
-    node: NodeIndex,
-    host: &Host,
-    interface: &str,
-) -> Vec<IpAddr> {
-    let were_own = members.own_listed_addresses(node, host);
-    let layout = &mut members.layout;
-    let current = layout.follow_listed(node, &host.addresses, &were_own, interface);
-
-    if current != host.addresses {
-        let [new, old] =
-            [(&current, &host.addresses), (&host.addresses, &current)].map(|(own, other)| {
-                let only_own = own.iter().filter(|address| !other.contains(address));
-                first_items(only_own.map(ToString::to_string))
-            });
-        layout.warnings.push(Message::warning(format!(
-            "`{}` has {new} instead of {old}, so longhaul uses that; correct the inventory",
-            host.name
-        )));
-    }
-    current
+/// Finds a listed address of `node` that another host has, as their names may be swapped.
+fn foreign_address(layout: &HostLayout, node: NodeIndex) -> Option<(NodeIndex, HostProblem)> {
+    let host = &layout.hosts[node];
+    host.listed.iter().find_map(|address| {
+        let owner = layout.owners.get(address)?.filter(|owner| *owner != node)?;
+        let other = &layout.hosts[owner].name;
+        Some((
+            node,
+            HostProblem::foreign_address(*address, &host.name, other),
+        ))
+    })
 }
 
 fn no_address(host: &HostView) -> String {
-    if host.allowed.is_empty() {
+    if host.selected.is_empty() {
         return format!(
             "`{}` has no address that the other hosts lack; name it by its public address",
             host.name
@@ -201,7 +168,7 @@ fn no_address(host: &HostView) -> String {
     format!(
         "`{}` has no address of its own on {}; its interfaces with addresses are {}",
         host.name,
-        host.allowed.join(", "),
+        host.selected.join(", "),
         first_items(known.map(|(name, _)| name.clone()))
     )
 }

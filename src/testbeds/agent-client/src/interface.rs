@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use super::session::SessionEvent;
-use super::{HostTestbed, node_list};
+use super::{HostConnection, HostTestbed, node_list};
 use longhaul_agent::hold_request::DelayHolder;
 use longhaul_agent::protocol::Request;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_measure::NodeClocks;
 use longhaul_testbed::layout::HostLayout;
+use longhaul_testbed::ownership::MatrixOwner;
 use longhaul_testbed::real_delays::PathBaselines;
 use longhaul_testbed::{
     AgentFacts, Connectivity, MeasurementStart, NodeEvent, NodeResponses, NodeRole, NodeState,
@@ -83,6 +84,9 @@ impl Testbed for HostTestbed {
             Connectivity::Connected
         } else if self.is_down(node) {
             Connectivity::Down
+        } else if matches!(&self.connections[node], HostConnection::Lost(loss) if loss.kind.is_refusal())
+        {
+            Connectivity::Refused
         } else {
             Connectivity::Lost
         };
@@ -163,6 +167,12 @@ impl Sessions for HostTestbed {
     fn keep_baselines(&mut self, baselines: PathBaselines) {
         if let Some(members) = &mut self.members {
             members.new_baselines = baselines;
+        }
+    }
+
+    fn set_owner(&mut self, owner: MatrixOwner) {
+        if let Some(members) = &mut self.members {
+            members.new_owner = Some(owner);
         }
     }
 

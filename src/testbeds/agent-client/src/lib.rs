@@ -198,6 +198,7 @@ impl HostTestbed {
         }
 
         let (sender, incoming) = channel();
+        let surveys_hosts = members.is_some();
         let mut hosts = Self {
             nodes: node_list::build(&found, &vec![None; found.hosts.len()])?,
             interfaces: vec![None; found.hosts.len()],
@@ -218,6 +219,7 @@ impl HostTestbed {
                 version: version.to_owned(),
                 push,
                 rights,
+                surveys_hosts,
                 incoming: sender,
             },
             local,

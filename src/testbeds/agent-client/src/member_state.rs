@@ -17,6 +17,7 @@ use longhaul_network::intended::{Expiry, LookupNode, NameScope, Rules};
 use longhaul_shaping::{Row, RowPath};
 use longhaul_testbed::layout::HostLayout;
 use longhaul_testbed::membership::{ListedHost, Member, MemberRole, Membership};
+use longhaul_testbed::ownership::MatrixOwner;
 use longhaul_testbed::port::ConnectPurpose;
 use longhaul_testbed::real_delays::PathBaselines;
 
@@ -36,6 +37,7 @@ pub struct MemberState {
     pub(super) is_stale: bool,
     pub(super) layout: HostLayout,
     pub(super) new_baselines: PathBaselines,
+    pub(super) new_owner: Option<MatrixOwner>,
     pub(super) clock_leads_ms: Vec<i64>,
     /// The last end among the delays and rules that the hosts have reported.
     last_end: Option<Expiry>,
@@ -63,6 +65,7 @@ impl MemberState {
             is_stale: false,
             layout: HostLayout::default(),
             new_baselines: PathBaselines::new(),
+            new_owner: None,
             clock_leads_ms: vec![0; hosts],
             last_end: None,
             rollbacks: BTreeMap::new(),
@@ -108,21 +111,9 @@ impl MemberState {
     }
 
     /// Returns what `node`, or else any peer, has stored about it.
-    fn member(&self, node: NodeIndex, name: &NodeName) -> Option<&Member> {
+    pub(super) fn member(&self, node: NodeIndex, name: &NodeName) -> Option<&Member> {
         let mut copies = self.stored[node].iter().chain(self.stored.iter().flatten());
         copies.find_map(|stored| stored.find(name))
-    }
-
-    /// Returns those of the inventory's addresses for `host` that it has, or had earlier.
-    pub(super) fn own_listed_addresses(&self, node: NodeIndex, host: &Host) -> Vec<IpAddr> {
-        let known = self.member(node, &host.name);
-        let earlier = known.and_then(|member| member.listed.as_ref());
-        let mut addresses = host.addresses.clone();
-        addresses.retain(|address| {
-            self.layout.owners.get(address) == Some(&Some(node))
-                || earlier.is_some_and(|listed| listed.own_addresses.contains(address))
-        });
-        addresses
     }
 
     /// Returns the addresses that `node`, or else any peer, has stored for it.
@@ -347,8 +338,12 @@ impl HostTestbed {
                 target: is_list.then(|| host.ssh.to_string()),
                 listed: (!is_list && self.is_ssh_host(peer)).then(|| ListedHost {
                     target: host.ssh.to_string(),
-                    own_addresses: members.own_listed_addresses(peer, host),
                 }),
+                public: if members.layout.hosts[peer].is_surveyed() {
+                    members.layout.public_by_name(peer)
+                } else {
+                    known.map_or_default(|known| known.public.clone())
+                },
                 kept_until: None,
                 baseline: members
                     .new_baselines
@@ -381,6 +376,11 @@ impl HostTestbed {
             own: node,
             members: named.chain(unnamed).collect(),
             interfaces: members.interfaces(node),
+            owner: if is_network {
+                members.new_owner.clone()
+            } else {
+                stored.and_then(|stored| stored.owner.clone())
+            },
         }
     }
 }

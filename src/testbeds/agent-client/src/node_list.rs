@@ -32,6 +32,15 @@ pub(super) enum HostProblem {
     WrongDescription(String),
 }
 
+impl HostProblem {
+    pub(super) fn foreign_address(address: IpAddr, host: &str, owner: &str) -> Self {
+        Self::WrongDescription(format!(
+            "the inventory assigns `{address}` to host `{host}`, but it belongs to host `{owner}`; \
+             correct the inventory"
+        ))
+    }
+}
+
 /// Like [`build`], but returns the problems of all hosts beside the nodes.
 pub(super) fn build_all(
     inventory: &Inventory,
@@ -53,10 +62,8 @@ pub(super) fn build_all(
         nodes.push(node(host, addresses));
     }
 
-    let misassigned = (0..nodes.len()).filter_map(|owner| {
-        let message = foreign_address(&nodes, owner, interfaces)?;
-        Some((owner, HostProblem::WrongDescription(message)))
-    });
+    let misassigned = (0..nodes.len())
+        .filter_map(|owner| Some((owner, foreign_address(&nodes, owner, interfaces)?)));
     problems.extend(misassigned);
     (nodes, problems)
 }
@@ -114,7 +121,7 @@ fn foreign_address(
     nodes: &[Node],
     owner: NodeIndex,
     interfaces: &[Option<InterfaceInfo>],
-) -> Option<String> {
+) -> Option<HostProblem> {
     nodes[owner].addresses().find_map(|address| {
         let has_it = |host: &NodeIndex| {
             let reported = interfaces[*host].as_ref();
@@ -123,11 +130,8 @@ fn foreign_address(
         let other = (0..interfaces.len())
             .filter(|host| *host != owner)
             .find(has_it)?;
-        Some(format!(
-            "the inventory assigns `{address}` to host `{}`, but it belongs to host `{}`; correct \
-             the inventory",
-            nodes[owner].name, nodes[other].name
-        ))
+        let [host, other] = [owner, other].map(|node| nodes[node].name.as_str());
+        Some(HostProblem::foreign_address(address, host, other))
     })
 }
 

@@ -56,11 +56,17 @@ pub(super) fn starts_session(remote: &str) -> bool {
 const LEASE: &str = "10s";
 
 /// Returns the agent's arguments for a session on host `node`. With `renew`, a running keeper
-/// (the agent's daemon) is replaced first.
-pub(super) fn session_args(inventory: &Inventory, node: NodeIndex, renew: bool) -> Vec<String> {
+/// (the agent's daemon) is replaced first. With `by_route`, the client chooses the interfaces.
+pub(super) fn session_args(
+    inventory: &Inventory,
+    node: NodeIndex,
+    by_route: bool,
+    renew: bool,
+) -> Vec<String> {
     let mut args = vec!["session".to_owned(), "--interface".to_owned()];
     match &inventory.hosts[node].interface {
         InterfaceChoice::Named(name) => args.push(name.clone()),
+        InterfaceChoice::Auto if by_route => args.push("auto".to_owned()),
         InterfaceChoice::Auto => {
             args.push("auto".to_owned());
             let hosts = inventory.hosts.iter().enumerate();

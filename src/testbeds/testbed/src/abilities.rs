@@ -40,6 +40,9 @@ pub trait Sessions: Any {
 
     /// Makes the agents keep the latency of these paths with their next rows.
     fn keep_baselines(&mut self, baselines: PathBaselines);
+
+    /// Stores `owner` with the rows that hosts get from now on.
+    fn set_owner(&mut self, owner: crate::ownership::MatrixOwner);
 }
 
 /// A testbed that takes part in scheduling its probes.

@@ -1,6 +1,6 @@
-//! Decides which addresses belong to a host that is given only by name. Performs no I/O.
+//! Decides which addresses belong to a host. Performs no I/O.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::layout::{HostLayout, HostView};
@@ -36,6 +36,16 @@ impl HostView {
     pub(super) fn is_tunnelled(&self, address: IpAddr) -> bool {
         self.interface_of(address)
             .is_some_and(|name| self.is_tunnel(name))
+    }
+
+    /// Returns the interfaces that have these addresses, or else lead to them.
+    fn interfaces_toward(&self, addresses: &[IpAddr]) -> Vec<String> {
+        let interfaces = addresses.iter().filter_map(|address| {
+            let routed = || Some(self.survey.routes.get(address)?.interface.as_str());
+            self.interface_of(*address).or_else(routed)
+        });
+        let distinct: BTreeSet<&str> = interfaces.collect();
+        distinct.into_iter().map(str::to_owned).collect()
     }
 
     /// Returns the host's own address at which ssh has reached it from elsewhere.
@@ -83,6 +93,21 @@ impl HostLayout {
                 })
                 .collect();
         }
+    }
+
+    /// Returns the public addresses of `node` by the names that stand for them.
+    pub fn public_by_name(&self, node: NodeIndex) -> BTreeMap<String, Vec<IpAddr>> {
+        let host = &self.hosts[node];
+        let mut by_name = BTreeMap::new();
+        if host.public.is_empty() {
+            return by_name;
+        }
+        for name in &host.ssh_names {
+            let mut addresses = Vec::from_iter(self.resolved(node, std::slice::from_ref(name)));
+            addresses.retain(|address| host.public.contains(address));
+            by_name.extend((!addresses.is_empty()).then(|| (name.clone(), addresses)));
+        }
+        by_name
     }
 
     /// Returns `true` if a peer has `node` as its gateway to `address`, outside a tunnel.
@@ -157,34 +182,48 @@ impl HostLayout {
             && routes.any(|route| route.gateway.is_none())
     }
 
-    /// Returns the addresses that an inventory has `listed` for a host, unless the host has given
-    /// up all of one family. Those of its `interface` then take their place. `were_own` are the
-    /// listed addresses that it is known to have had.
-    pub fn follow_listed(
-        &self,
-        node: NodeIndex,
-        listed: &[IpAddr],
-        were_own: &[IpAddr],
-        interface: &str,
-    ) -> Vec<IpAddr> {
-        let mut addresses = listed.to_vec();
-        for ipv6 in [false, true] {
-            let mut family = listed.iter().filter(|address| address.is_ipv6() == ipv6);
-            // An address that another member has may be a mistake in the inventory.
-            let has_moved = family.clone().all(|it| !self.owners.contains_key(it))
-                && family.any(|it| were_own.contains(it) || self.is_misplaced(node, *it));
-            let current: Vec<IpAddr> = self
-                .own_addresses(node)
-                .filter(|(address, own)| *own == interface && address.is_ipv6() == ipv6)
-                .map(|(address, _)| address)
-                .collect();
-
-            if has_moved && !current.is_empty() {
-                addresses.retain(|address| address.is_ipv6() != ipv6);
-                addresses.extend(current);
+    /// Finds the interfaces that the listed addresses and allowed interfaces select, once the
+    /// routes are known. A host with neither takes those that lead to the others' networks.
+    pub fn select_networks(&mut self) {
+        for node in 0..self.hosts.len() {
+            let host = &self.hosts[node];
+            if !host.is_surveyed() {
+                continue;
             }
+            let mut selected = host.interfaces_toward(&host.listed);
+            if selected.is_empty() {
+                selected.clone_from(&host.allowed);
+            }
+            let mut translated = host.listed.clone();
+            translated.retain(|address| {
+                !self.owners.contains_key(address)
+                    && !self.is_misplaced(node, *address)
+                    && !host.public.contains(address)
+            });
+            self.hosts[node].selected = selected;
+            self.hosts[node].public.extend(translated);
         }
-        addresses
+
+        let selected: Vec<IpAddr> = (0..self.hosts.len())
+            .flat_map(|node| {
+                let host = &self.hosts[node];
+                let own = self.own_addresses(node);
+                own.filter(|(_, interface)| host.selected.iter().any(|it| it == interface))
+            })
+            .map(|(address, _)| address)
+            .collect();
+        for host in self.hosts.iter_mut().filter(|it| it.selected.is_empty()) {
+            host.selected = host.interfaces_toward(&selected);
+        }
+    }
+
+    /// Returns `true` if a peer of `node` reaches `address` by an interface that it may not impair.
+    fn is_on_other_network(&self, node: NodeIndex, address: IpAddr) -> bool {
+        self.peers(node).any(|(_, peer)| {
+            let route = peer.survey.routes.get(&address);
+            !peer.allowed.is_empty()
+                && route.is_some_and(|it| !peer.allowed.contains(&it.interface))
+        })
     }
 
     /// Returns the addresses to impair, with the best one for probes first. For a host behind
@@ -204,8 +243,8 @@ impl HostLayout {
         let mut chosen: Vec<IpAddr> = self
             .own_addresses(node)
             .filter(|(address, interface)| {
-                if !host.allowed.is_empty() {
-                    return host.allowed.iter().any(|allowed| allowed == interface);
+                if !host.selected.is_empty() {
+                    return host.selected.iter().any(|selected| selected == interface);
                 }
                 // The bridge of local containers or virtual machines may have the address of a
                 // stranger in a peer's network.
@@ -227,16 +266,19 @@ impl HostLayout {
                     .find(|address| named.contains(address))
             })
             .is_some_and(|address| host.is_tunnelled(address));
-        if host.allowed.is_empty()
+        if host.selected.is_empty()
             && chosen
                 .iter()
                 .any(|address| host.is_tunnelled(*address) == needs_tunnel)
         {
             chosen.retain(|address| host.is_tunnelled(*address) == needs_tunnel);
         }
-        if host.allowed.is_empty() || ssh.is_some_and(|ssh| chosen.contains(&ssh)) {
-            chosen.extend(&host.public);
-        }
+        let has_login_network =
+            host.selected.is_empty() || ssh.is_some_and(|ssh| chosen.contains(&ssh));
+        chosen.extend(host.public.iter().filter(|address| {
+            host.listed.contains(address)
+                || has_login_network && !self.is_on_other_network(node, **address)
+        }));
         chosen.sort_by_cached_key(|address| {
             let routes: Vec<_> = self
                 .peers(node)
@@ -250,6 +292,7 @@ impl HostLayout {
                 !is_usable,
                 // Programs cannot listen on a public address.
                 is_public,
+                (host.listed.iter().position(|listed| listed == address)).unwrap_or(usize::MAX),
                 !named.contains(address),
                 !is_direct,
                 ssh != Some(*address),

@@ -25,6 +25,10 @@ pub struct HostView {
     pub survey: Survey,
     /// The only interfaces that may be impaired; empty for any.
     pub allowed: Vec<String>,
+    /// The addresses by which an inventory selects the host's networks.
+    pub listed: Vec<IpAddr>,
+    /// The interfaces whose addresses its peers impair; empty for any.
+    pub selected: Vec<String>,
     /// Addresses that lead to the host, although it does not have them.
     pub public: Vec<IpAddr>,
     /// The addresses that its peers impair.
@@ -36,6 +40,8 @@ pub struct HostLayout {
     pub hosts: Vec<HostView>,
     /// The host that has each address; `None` if several have it.
     pub owners: BTreeMap<IpAddr, Option<NodeIndex>>,
+    /// The link-local addresses that no partition may cut.
+    ambiguous_link_local: BTreeSet<IpAddr>,
     /// The member that the ssh connection to each host comes from, or that forwards it.
     pub ssh_origins: BTreeMap<NodeIndex, (NodeIndex, SshConnection)>,
     /// The current addresses of the hosts that have others than their peers impair.
@@ -80,6 +86,7 @@ impl HostLayout {
             }
         }
         let mut layout = Self {
+            ambiguous_link_local: ambiguous_link_local(&hosts),
             hosts,
             owners,
             ..Self::default()
@@ -176,7 +183,7 @@ impl HostLayout {
         let host = &self.hosts[node];
         self.own_addresses(node)
             .filter(move |(address, interface)| {
-                host.allowed.is_empty()
+                host.selected.is_empty()
                     && !host.impaired.contains(address)
                     && host.is_tunnel(interface)
                     && self.faces_peers(node, interface)
@@ -222,6 +229,12 @@ impl HostLayout {
                 .retain(|_, name| own.allowed.contains(name));
             settings.interfaces = own.allowed.iter().cloned().collect();
         }
+        for (peer, host) in self.peers(node) {
+            if let Some(address) = host.impaired.first() {
+                let aliases = self.link_local(peer).map(|alias| (alias, *address));
+                settings.link_local.extend(aliases);
+            }
+        }
         for (server, host) in self.hosts.iter().enumerate() {
             let Some((origin, ssh)) = self.ssh_origins.get(&server).copied() else {
                 continue;
@@ -253,6 +266,20 @@ impl HostLayout {
             }
         }
         settings
+    }
+
+    /// Returns the link-local addresses of `node` on the impaired networks, except those that ssh
+    /// uses or that several hosts have.
+    fn link_local(&self, node: NodeIndex) -> impl Iterator<Item = IpAddr> {
+        let host = &self.hosts[node];
+        let interfaces = host.survey.interfaces.values().filter(|interface| {
+            let mut addresses = interface.addresses.iter();
+            addresses.any(|address| host.impaired.contains(address))
+        });
+        interfaces
+            .flat_map(|interface| &interface.link_local)
+            .copied()
+            .filter(|address| !self.ambiguous_link_local.contains(address))
     }
 
     /// Returns the third member that forwards the packets from `node` to `address`.
@@ -357,6 +384,23 @@ impl HostLayout {
         .map(|(heading, items)| format!("{heading}: {}", first_items(items)))
         .collect()
     }
+}
+
+/// Returns the link-local addresses that several hosts have, and the ends of ssh's connections.
+fn ambiguous_link_local(hosts: &[HostView]) -> BTreeSet<IpAddr> {
+    let mut seen = BTreeSet::new();
+    let mut ambiguous = BTreeSet::new();
+    for host in hosts {
+        let interfaces = host.survey.interfaces.values();
+        let own: BTreeSet<_> = interfaces.flat_map(|it| &it.link_local).copied().collect();
+        ambiguous.extend(own.into_iter().filter(|address| !seen.insert(*address)));
+        ambiguous.extend(
+            host.ssh
+                .iter()
+                .flat_map(|ssh| [ssh.client, ssh.server.ip()]),
+        );
+    }
+    ambiguous
 }
 
 /// The two ends of an ssh connection, as the host sees them.

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::ownership::MatrixOwner;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_agent::protocol::ReplayPhase;
 use longhaul_core::log::OrLog;
@@ -22,6 +23,9 @@ pub struct Membership {
     /// The values of `--interface`.
     #[serde(default)]
     pub interfaces: Vec<String>,
+    /// The owner of the last matrix, which may have ended since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<MatrixOwner>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +38,9 @@ pub struct Member {
     /// The inventory's entry for an ssh host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listed: Option<ListedHost>,
+    /// The addresses that each of its names has stood for, but that it does not have.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub public: BTreeMap<String, Vec<IpAddr>>,
     /// The time by which a former member has lost its delays and rules by itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept_until: Option<Expiry>,
@@ -44,8 +51,6 @@ pub struct Member {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedHost {
     pub target: String,
-    /// Those of the listed addresses that the host has had itself, unlike a public one behind NAT.
-    pub own_addresses: Vec<IpAddr>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -195,6 +200,14 @@ pub fn has_network(status: &NodeStatus) -> bool {
     status.replay.is_some()
         || status.backend.is_some()
             && !Rules::stored_in(&status.row).is_ok_and(|rules| rules.is_standalone())
+}
+
+/// Returns the owner of a host's applied network.
+pub fn owner(status: &NodeStatus) -> Option<MatrixOwner> {
+    if !has_network(status) {
+        return None;
+    }
+    Membership::read(status)?.owner
 }
 
 /// Returns the members of the networks that are applied to any of the `named` nodes.

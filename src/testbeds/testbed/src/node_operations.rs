@@ -198,15 +198,36 @@ impl dyn Testbed + '_ {
         self.keep_some_for(&all, stay)
     }
 
+    /// Like [`keep_for`](Self::keep_for), but also ends delays earlier than an earlier call has.
+    pub(crate) fn keep_exactly_for(&mut self, stay: Duration) -> Result<(), OperationError> {
+        let all: Vec<NodeIndex> = (0..self.nodes().len()).collect();
+        self.detach(&all, stay, true)
+    }
+
     pub(crate) fn keep_some_for(
         &mut self,
         nodes: &[NodeIndex],
         stay: Duration,
     ) -> Result<(), OperationError> {
+        self.detach(nodes, stay, false)
+    }
+
+    fn detach(
+        &mut self,
+        nodes: &[NodeIndex],
+        stay: Duration,
+        may_shorten: bool,
+    ) -> Result<(), OperationError> {
         let seconds = stay.as_secs();
-        let requests = nodes
-            .iter()
-            .map(|node| (*node, Request::Detach { seconds }));
+        let requests = nodes.iter().map(|node| {
+            (
+                *node,
+                Request::Detach {
+                    seconds,
+                    may_shorten,
+                },
+            )
+        });
         self.ask_some(requests.collect(), |response| match response {
             Response::Detached { .. } => Ok(()),
             other => Err(other),

@@ -5,6 +5,7 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
+use crate::Connectivity;
 use crate::port::TestbedIdentity;
 use crate::transaction::RuleEditOutcome;
 use longhaul_core::message::{Message, Role};
@@ -16,7 +17,9 @@ use longhaul_network::intended::{NameScope, NetworkChanges};
 pub struct RefreshOutcome {
     pub identity: TestbedIdentity,
     pub nodes: BTreeMap<NodeName, RefreshedNode>,
-    /// The earliest end of the delays among the nodes that are served.
+    /// The kind of cause for which each node may be missed.
+    pub connectivity: BTreeMap<NodeName, Connectivity>,
+    /// The end of the delays on the nodes that are served.
     pub until: Option<SystemTime>,
     pub operations: usize,
     pub changes: NetworkChanges,
@@ -48,6 +51,7 @@ impl RefreshOutcome {
         Self {
             identity,
             nodes: names.map(|name| (name.clone(), state(name))).collect(),
+            connectivity: BTreeMap::new(),
             until: None,
             operations: edit.operations,
             changes: edit.changes(scope),
@@ -82,26 +86,40 @@ impl RefreshOutcome {
 pub struct RefreshHistory {
     served: BTreeSet<NodeName>,
     lost: BTreeSet<NodeName>,
-    /// True if the previous refresh could not begin.
+    /// The kind of cause for which each node was lost.
+    causes: BTreeMap<NodeName, Connectivity>,
+    /// True if another command has kept a refresh from beginning, since the last complete one.
     was_blocked: bool,
+    /// The error in the input of the previous refresh.
+    input_error: Option<String>,
 }
 
 impl RefreshHistory {
     /// Records a refresh that could not begin. Returns a line unless the previous one could not
     /// either, or in any case if it `repeats_losses`.
     pub fn record_obstacle(&mut self, why: &str, repeats_losses: bool) -> Option<Message> {
-        let is_news = !std::mem::replace(&mut self.was_blocked, true);
-        (is_news || repeats_losses)
-            .then(|| Message::failure(format!("not refreshed: {}", OneLine(why))))
+        let is_news =
+            !std::mem::replace(&mut self.was_blocked, true) | self.input_error.take().is_some();
+        (is_news || repeats_losses).then(|| not_refreshed(why))
     }
 
-    /// Records a refresh. Returns a line for each node that is lost or back, and also for those
-    /// that are still lost if it `repeats_losses`.
+    /// Like [`record_obstacle`](Self::record_obstacle), for an error in a file. Another error is
+    /// news again.
+    pub fn record_input_error(&mut self, why: &str, repeats_losses: bool) -> Option<Message> {
+        let is_news = self
+            .input_error
+            .replace(why.to_owned())
+            .is_none_or(|earlier| earlier != why);
+        (is_news || repeats_losses).then(|| not_refreshed(why))
+    }
+
+    /// Records a refresh. Returns a line for each node that is lost, back, or lost for another kind
+    /// of cause, and also for the others that are still lost if it `repeats_losses`.
     pub fn record(&mut self, outcome: &RefreshOutcome, repeats_losses: bool) -> Vec<Message> {
         let earlier = std::mem::take(self);
         let testbed = &outcome.identity;
         let mut news = Vec::new();
-        if earlier.was_blocked {
+        if earlier.was_blocked || earlier.input_error.is_some() {
             news.push(news_line(format!("{testbed} is refreshed again")));
         }
 
@@ -109,9 +127,14 @@ impl RefreshHistory {
             let was_lost = earlier.lost.contains(name);
             // The command that blocked the refresh has usually cleared the nodes.
             let was_served = earlier.served.contains(name) && !earlier.was_blocked;
+            let cause = outcome.connectivity.get(name).copied().unwrap_or_default();
+            let has_new_cause = earlier
+                .causes
+                .get(name)
+                .is_some_and(|known| *known != cause);
             let line = |label: &str, rest: &str| format!("{label}: `{name}` of {testbed}{rest}");
             news.extend(match state {
-                RefreshedNode::Missed(why) => (!was_lost || repeats_losses)
+                RefreshedNode::Missed(why) => (!was_lost || has_new_cause || repeats_losses)
                     .then(|| Message::failure(line("lost", &format!(": {}", OneLine(why))))),
                 _ if was_lost => Some(news_line(line("back", " has its delays"))),
                 RefreshedNode::Restored if was_served => {
@@ -123,10 +146,12 @@ impl RefreshHistory {
                 RefreshedNode::Restored | RefreshedNode::Kept => None,
             });
 
-            match state {
-                RefreshedNode::Missed(_) => self.lost.insert(name.clone()),
-                _ => self.served.insert(name.clone()),
-            };
+            if matches!(state, RefreshedNode::Missed(_)) {
+                self.lost.insert(name.clone());
+                self.causes.insert(name.clone(), cause);
+            } else {
+                self.served.insert(name.clone());
+            }
         }
 
         let gone = earlier
@@ -136,6 +161,10 @@ impl RefreshHistory {
         news.extend(gone.map(|name| news_line(format!("gone: `{name}` has left {testbed}"))));
         news
     }
+}
+
+fn not_refreshed(why: &str) -> Message {
+    Message::failure(format!("not refreshed: {}", OneLine(why)))
 }
 
 /// Returns good news in the role of the bad, so that `--quiet` prints both.
@@ -158,6 +187,7 @@ mod tests {
                 noun: "host",
             },
             nodes: (1..).map(NodeName::numbered).zip(states.to_vec()).collect(),
+            connectivity: BTreeMap::new(),
             until: None,
             operations: 0,
             changes: NetworkChanges::default(),
@@ -198,6 +228,18 @@ mod tests {
             let news = texts(history.record(&outcome(&states), false));
             assert_eq!(news.join("\n"), expected, "{states:?}");
         }
+    }
+
+    #[test]
+    fn loss_is_news_again_for_another_kind_of_cause() {
+        use Connectivity::{Down, Lost, Refused};
+        let mut history = RefreshHistory::default();
+        let lines = [Down, Down, Refused, Lost, Lost].map(|cause| {
+            let mut outcome = outcome(&[Missed("why".to_owned())]);
+            outcome.connectivity.insert(NodeName::numbered(1), cause);
+            history.record(&outcome, false).len()
+        });
+        assert_eq!(lines, [1, 0, 1, 1, 0]);
     }
 
     #[test]

@@ -102,12 +102,15 @@ pub enum NodeRole {
     Machine,
 }
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Connectivity {
     #[default]
     Connected,
     /// The node may be running, but its agent cannot be reached.
     Lost,
+    /// The node is a host that has refused the login.
+    Refused,
     /// The node is a host that does not answer at all, or a stopped container.
     Down,
 }

@@ -2,8 +2,7 @@
 
 use super::{PING, ROUND_TRIP_MS, Suite, TOLERANCE, fastest_ms, is_bare, is_delayed};
 
-const REFRESH_FAR: &str = "apply @far.csv --for 10m --refresh";
-const REFRESH_NEAR: &str = "apply @near.csv --for 10m --refresh";
+const REFRESH: &str = "apply @kept.csv --for 10m --refresh";
 
 impl Suite<'_> {
     pub(super) fn refreshing(&mut self) {
@@ -18,6 +17,11 @@ impl Suite<'_> {
         self.assert_ping(is_bare);
         self.refresh_yields_to_a_holder();
         self.run("clear", 0);
+    }
+
+    /// Makes `file` the matrix that [`REFRESH`] keeps.
+    fn keep(&self, file: &str) {
+        std::fs::copy(self.folder.join(file), self.folder.join("kept.csv")).expect("copy a matrix");
     }
 
     #[track_caller]
@@ -35,9 +39,10 @@ impl Suite<'_> {
     }
 
     fn repeated_refresh_is_silent(&mut self) {
-        self.run(REFRESH_FAR, 0);
+        self.keep("far.csv");
+        self.run(REFRESH, 0);
         self.assert_ping(is_delayed);
-        assert_eq!(self.run(REFRESH_FAR, 0), "");
+        assert_eq!(self.run(REFRESH, 0), "");
         self.run("status", 0);
     }
 
@@ -59,7 +64,8 @@ impl Suite<'_> {
         self.run_with(&format!("partition {first} {second} --for 10m"), options, 0);
         self.run(&self.verify_command("far.csv"), 1);
 
-        assert_eq!(self.run(REFRESH_NEAR, 0), "");
+        self.keep("near.csv");
+        assert_eq!(self.run(REFRESH, 0), "");
         self.assert_ping(|ping| fastest_ms(ping).is_infinite());
 
         // The addition is on top of the new matrix.
@@ -70,8 +76,9 @@ impl Suite<'_> {
     }
 
     fn overlapping_refreshes_succeed(&mut self) {
+        self.keep("far.csv");
         let all = [self.subject.options(), self.subject.other_options()].repeat(2);
-        let runs: Vec<_> = all.iter().map(|it| self.start(REFRESH_FAR, it)).collect();
+        let runs: Vec<_> = all.iter().map(|it| self.start(REFRESH, it)).collect();
         for run in runs {
             let (code, output) = run.finish();
             assert_eq!(code, 0, "{output}");
@@ -81,13 +88,15 @@ impl Suite<'_> {
 
     fn refresh_yields_to_a_holder(&mut self) {
         let holder = self.hold();
-        let output = self.run(REFRESH_NEAR, 1);
+        self.keep("near.csv");
+        let output = self.run(REFRESH, 1);
         assert!(output.starts_with("not refreshed: "), "{output}");
-        assert_eq!(self.run(REFRESH_NEAR, 1), "");
+        assert_eq!(self.run(REFRESH, 1), "");
         self.assert_ping(is_delayed);
 
         holder.interrupt();
-        let output = self.run(REFRESH_FAR, 0);
+        self.keep("far.csv");
+        let output = self.run(REFRESH, 0);
         assert!(output.ends_with("is refreshed again\n"), "{output}");
         self.assert_ping(is_delayed);
     }

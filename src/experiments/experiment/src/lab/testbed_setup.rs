@@ -25,6 +25,7 @@ use longhaul_report::verdict_text::summary_line;
 use longhaul_shaping::{Backend, BackendChoice, Impairment};
 use longhaul_testbed::MeasureOptions;
 use longhaul_testbed::effective_tcp::EffectiveTcpSettings;
+use longhaul_testbed::ownership::MatrixOwner;
 use longhaul_testbed::port::{ConnectedTestbed, ProgramLauncher, TrialNodes, this_command};
 use longhaul_verify::{
     MeasurementListener, MeasurementOutcome, VerifyOutcome, VerifySettings, verify,
@@ -170,6 +171,7 @@ impl PreparedTestbed {
             let name = &node.name;
             anyhow::bail!("node `{name}` has no IPv4 address, which trials need");
         }
+        testbed.take_over(MatrixOwner::this_command("of a plan", false), None)?;
         testbed.claim(&this_command("run"))?;
         if testbed.has_delays()? {
             testbed.clear()?;

@@ -163,7 +163,13 @@ impl AgentDaemon<'_> {
         }
 
         match &mut request {
-            Request::Detach { seconds } => {
+            Request::Detach {
+                seconds,
+                may_shorten,
+            } => {
+                if *may_shorten {
+                    self.leases.cancel_detached();
+                }
                 let response = self.detach(session, Duration::from_secs(*seconds));
                 return self.answer(session, id, response);
             }

@@ -4,6 +4,7 @@ mod backend_selection;
 mod error;
 mod interface;
 mod node_interfaces;
+mod receiver_cuts;
 mod rejected_traffic;
 mod rejections;
 mod rule_timer;
@@ -17,6 +18,7 @@ use self::error::NodeError;
 pub(crate) use self::interface::exemptions::Exemptions;
 use self::node_interfaces::NodeInterfaces;
 pub(crate) use self::node_interfaces::links;
+use self::receiver_cuts::ReceiverCuts;
 use self::rejected_traffic::NodeSurroundings;
 use self::rejections::Rejections;
 pub(crate) use self::rule_timer::RuleTimer;
@@ -64,6 +66,7 @@ pub(crate) struct KernelNode {
     replay: Replay,
     timer: RuleTimer,
     rejections: Rejections,
+    cuts: ReceiverCuts,
     /// True if the status reports an interface that is down as a deviation from the desired state.
     /// False under the agent's daemon, which would try to repair it although only an administrator
     /// can.
@@ -111,6 +114,7 @@ impl KernelNode {
             replay: Replay::default(),
             timer: RuleTimer::default(),
             rejections: Rejections::default(),
+            cuts: ReceiverCuts::default(),
             expects_link: false,
         }
     }
@@ -150,12 +154,21 @@ impl KernelNode {
             .with_rules(rules, sender_time(&self.kernel().settings), uptime())
     }
 
-    /// Takes over new rules, and enforces their rejections.
+    /// Takes over new rules, and enforces those that need the firewall.
     fn adopt(&mut self, timer: RuleTimer) -> Result<(), NodeError> {
         let wanted = timer.rules.as_ref().map(NodeRules::rejections);
         self.timer = timer;
 
         let kernel = lock(&self.kernel);
+        if let Err(error) = self
+            .cuts
+            .switch(self.timer.rules.as_ref(), &kernel.settings.link_local)
+        {
+            tracing::warn!(
+                "multicast, broadcast and link-local packets cross the partition, as cutting them \
+                 needs Linux 5.12 with nftables: {error}"
+            );
+        }
         let surroundings = NodeSurroundings {
             link: kernel.link(),
             control: &kernel.settings.control,

@@ -234,18 +234,42 @@ pub fn add_deprecated_address(link: &Link, address: IpAddr, prefix_length: u8) -
 
 /// Returns a link's reachable addresses, excluding link-local and temporary ones.
 pub fn addresses(connection: &mut Connection, link: &Link) -> Result<Vec<IpAddr>, NetlinkError> {
+    addresses_in(connection, link, AddressScope::Universe)
+}
+
+/// Returns the addresses that are valid only on the network of `link`.
+pub fn link_local_addresses(
+    connection: &mut Connection,
+    link: &Link,
+) -> Result<Vec<IpAddr>, NetlinkError> {
+    addresses_in(connection, link, AddressScope::Link)
+}
+
+fn addresses_in(
+    connection: &mut Connection,
+    link: &Link,
+    scope: AddressScope,
+) -> Result<Vec<IpAddr>, NetlinkError> {
     let objects = connection.dump(&RouteNetlinkMessage::GetAddress(AddressMessage::default()))?;
     Ok(objects
         .iter()
-        .filter_map(|object| address_of(object, link.index))
+        .filter_map(|object| scoped_address_of(object, link.index, scope))
         .collect())
 }
 
 pub(super) fn address_of(object: &RouteNetlinkMessage, index: u32) -> Option<IpAddr> {
+    scoped_address_of(object, index, AddressScope::Universe)
+}
+
+fn scoped_address_of(
+    object: &RouteNetlinkMessage,
+    index: u32,
+    scope: AddressScope,
+) -> Option<IpAddr> {
     let RouteNetlinkMessage::NewAddress(message) = object else {
         return None;
     };
-    let is_global = message.header.index == index && message.header.scope == AddressScope::Universe;
+    let is_wanted = message.header.index == index && message.header.scope == scope;
     let temporary = message.attributes.iter().any(
         |attribute| matches!(attribute, AddressAttribute::Flags(flags) if flags.contains(AddressFlags::Secondary)),
     );
@@ -261,5 +285,5 @@ pub(super) fn address_of(object: &RouteNetlinkMessage, index: u32) -> Option<IpA
     let address = own?;
     // The secondary flag means "temporary" for IPv6, but only "further address in the subnet" for
     // IPv4.
-    (is_global && !(temporary && address.is_ipv6())).then_some(address)
+    (is_wanted && !(temporary && address.is_ipv6())).then_some(address)
 }

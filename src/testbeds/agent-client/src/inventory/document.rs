@@ -65,7 +65,7 @@ pub(super) struct HostEntry {
     pub(super) sudo: Option<bool>,
     /// Name of the interface, or `auto` for the one that leads to the other nodes.
     pub(super) interface: Option<Located<String>>,
-    /// Addresses to delay. Default: the addresses of `interface`.
+    /// Addresses that select the networks to delay. Default: that of `interface`, or all.
     #[serde(default)]
     pub(super) addresses: Vec<Located<String>>,
     /// Networks behind the host, such as `[10.42.1.0/24]`.

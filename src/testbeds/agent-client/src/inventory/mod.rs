@@ -57,7 +57,7 @@ pub struct Host {
     /// True if the agent may use `sudo -n` for rights that the login lacks.
     pub sudo: bool,
     pub interface: InterfaceChoice,
-    /// The host's addresses; empty to use those of the interface.
+    /// Addresses in the networks to impair; empty for those of the interface, or for all.
     pub addresses: Vec<IpAddr>,
     /// Additional networks that are reached through the host.
     pub networks: Vec<IpNet>,

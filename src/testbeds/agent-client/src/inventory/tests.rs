@@ -172,14 +172,6 @@ fn errors_include_location_and_fix() {
             two("name: a, ssh: b, addresses: [10.0.0.1]"),
             "5:12: ssh target `b` is already used by host `a`; list each host once",
         ),
-        (
-            two("name: a"),
-            "4:12: host `a` has neither `addresses` nor a named `interface`; add one of them",
-        ),
-        (
-            two("name: a, interface: eth0"),
-            "5:12: the interface of host `b` cannot be detected, because no other host has addresses; set `interface`",
-        ),
     ];
     for (text, expected) in cases {
         assert_message(&error(&text), &format!("hosts.yaml:{expected}"));

@@ -69,7 +69,6 @@ fn inventory(document: &InventoryDocument) -> Result<Inventory, ValidationError>
     check_names(entries, &hosts)?;
     check_targets(entries, &hosts)?;
     check_addresses(entries, &hosts)?;
-    check_interfaces(entries, &hosts)?;
     Ok(Inventory {
         testbed,
         ssh_command,
@@ -379,39 +378,6 @@ fn check_addresses(entries: &[HostEntry], hosts: &[Host]) -> Result<(), Validati
                 let message = format!("`{}` already belongs to host `{other}`", field.value);
                 return Err(at(field, message));
             }
-        }
-    }
-    Ok(())
-}
-
-/// Fails if a host's interface and addresses cannot be detected. The interface is derived from the
-/// routes to the other hosts' addresses, and the addresses from the interface, so one of them must
-/// be given. An inventory with any local host is not checked, as such hosts' interfaces and
-/// addresses are known at run time.
-fn check_interfaces(entries: &[HostEntry], hosts: &[Host]) -> Result<(), ValidationError> {
-    if hosts.iter().any(|host| host.reach.is_local()) {
-        return Ok(());
-    }
-    let with_addresses = hosts
-        .iter()
-        .filter(|host| !host.addresses.is_empty())
-        .count();
-    for (entry, host) in entries.iter().zip(hosts).filter(|(_, host)| {
-        host.interface == InterfaceChoice::Auto && host.reach == HostAccess::Program
-    }) {
-        let name = &host.name;
-        if host.addresses.is_empty() {
-            let message = format!(
-                "host `{name}` has neither `addresses` nor a named `interface`; add one of them"
-            );
-            return Err(at(&entry.name, message));
-        }
-        if with_addresses == 1 {
-            let message = format!(
-                "the interface of host `{name}` cannot be detected, because no other host has \
-                 addresses; set `interface`"
-            );
-            return Err(at(&entry.name, message));
         }
     }
     Ok(())

@@ -238,6 +238,9 @@ impl HostTestbed {
         } else {
             seconds > 0
         };
-        is_needed.then_some(Request::Detach { seconds })
+        is_needed.then_some(Request::Detach {
+            seconds,
+            may_shorten: false,
+        })
     }
 }

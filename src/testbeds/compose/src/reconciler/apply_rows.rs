@@ -96,7 +96,15 @@ impl Reconciler {
             let containers = 0..current.project_nodes.nodes.len();
             testbed.ask(
                 containers
-                    .map(|node| (node, Request::Detach { seconds }))
+                    .map(|node| {
+                        (
+                            node,
+                            Request::Detach {
+                                seconds,
+                                may_shorten: false,
+                            },
+                        )
+                    })
                     .collect(),
             )?;
         }

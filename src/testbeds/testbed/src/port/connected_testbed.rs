@@ -4,6 +4,7 @@ mod detached_replay;
 mod fitting;
 mod leases;
 mod members;
+mod owners;
 mod refresh;
 mod replacement;
 mod timed_change;

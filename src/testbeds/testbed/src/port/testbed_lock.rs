@@ -226,13 +226,17 @@ impl Drop for TestbedLock {
 
 /// Returns the name by which other commands see this one while it owns a host lock.
 pub fn own_name() -> String {
-    let machine = gethostname().map_or_else(
-        |_| "?".to_owned(),
-        |name| name.to_string_lossy().into_owned(),
-    );
+    let machine = machine_name();
     format!(
         "user {} on {machine} (process {})",
         user_name(Uid::current()),
         std::process::id()
+    )
+}
+
+pub(crate) fn machine_name() -> String {
+    gethostname().map_or_else(
+        |_| "?".to_owned(),
+        |name| name.to_string_lossy().into_owned(),
     )
 }

@@ -44,9 +44,15 @@ impl<'a> AgentStore<'a> {
     ) -> Result<(), TestbedError> {
         let nodes: Vec<NodeIndex> = report.applied.keys().copied().collect();
         let seconds = stay.as_secs();
-        let requests = nodes
-            .iter()
-            .map(|node| (*node, Request::Detach { seconds }));
+        let requests = nodes.iter().map(|node| {
+            (
+                *node,
+                Request::Detach {
+                    seconds,
+                    may_shorten: true,
+                },
+            )
+        });
 
         for (&node, answer) in nodes.iter().zip(self.testbed.ask(requests.collect())?) {
             if !matches!(answer, Ok(Response::Detached { .. })) {

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{Expiry, NameScope, NodeRejection, RuleError, Rules};
+use ipnet::IpNet;
+
+use super::{Expiry, NameScope, NodeRejection, PortFilter, RuleError, Rules};
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_shaping::{Row, StoredRules};
 
@@ -50,7 +52,8 @@ impl Rules {
         (*self != Self::default()).then(|| Box::new(self.encode()))
     }
 
-    /// Adds what the agent of node `from` needs to end temporary rules, and to reject connections.
+    /// Adds what the agent of node `from` needs to end temporary rules, to reject connections,
+    /// and to drop the packets that a partition cannot stop at their sender.
     pub(super) fn scheduled(
         &self,
         stored: Option<Box<StoredRules>>,
@@ -61,10 +64,16 @@ impl Rules {
         if self.deadlines().next().is_some()
             || self.links.converging().next().is_some()
             || self.rejects_on(scope, from)
+            || self.cuts_on_receivers()
         {
             stored.schedule = Some(serde_json::json!((scope, from)).to_string());
         }
         Some(stored)
+    }
+
+    /// Returns `true` for hosts with a partition. Other testbeds cut all packets on their bridges.
+    fn cuts_on_receivers(&self) -> bool {
+        self.journal.is_some() && self.lossy_cuts().next().is_some()
     }
 
     /// Replaces the copy that the `row` of node `from` carries, and leaves its paths as they are.
@@ -166,6 +175,24 @@ impl NodeRules {
 
     pub fn rejections(&self) -> Vec<NodeRejection> {
         self.rules.rejections_on(&self.scope, self.from)
+    }
+
+    /// Returns the addresses and ports that each partition of hosts cuts off from this one.
+    pub fn cut_senders(&self) -> Vec<(Vec<IpNet>, &PortFilter)> {
+        if !self.rules.cuts_on_receivers() {
+            return Vec::new();
+        }
+        let Self { scope, from, .. } = self;
+        let mut senders = Vec::new();
+        for cut in self.rules.lossy_cuts().filter(|cut| !cut.ports.hang) {
+            let peers = scope.peers(*from);
+            let cut_off = peers.filter(|peer| cut.paths.separates(scope, (*peer, *from)));
+            let addresses: Vec<_> = cut_off
+                .flat_map(|peer| scope.nodes[peer].prefixes())
+                .collect();
+            senders.extend((!addresses.is_empty()).then_some((addresses, &cut.ports)));
+        }
+        senders
     }
 
     pub fn on(&self, step: &Row) -> Row {

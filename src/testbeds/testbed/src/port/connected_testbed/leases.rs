@@ -1,8 +1,8 @@
-//! Leaves delays in place after a command has exited, and finds out when they end.
+//! Leaves delays in place after a command has exited.
 
 use std::time::{Duration, SystemTime};
 
-use super::members::network_ends;
+use crate::membership::has_network;
 use crate::port::{OperationReport, TestbedIdentity};
 use crate::{ErrorKind, NodeFailure, OperationError, Testbed, TestbedError};
 
@@ -12,7 +12,13 @@ pub fn keep_for(
     identity: &TestbedIdentity,
     stay: Duration,
 ) -> Result<OperationReport, TestbedError> {
-    match testbed.keep_for(stay) {
+    // Without a network, the lease also keeps the rules of earlier commands.
+    let kept = if testbed.statuses()?.iter().flatten().any(has_network) {
+        testbed.keep_exactly_for(stay)
+    } else {
+        testbed.keep_for(stay)
+    };
+    match kept {
         Err(OperationError::Nodes(failures)) if !failures.is_empty() => {
             let NodeFailure { node, message, .. } = &failures[0];
             let message = format!(
@@ -25,29 +31,9 @@ pub fn keep_for(
         kept => kept?,
     }
 
-    let until = humantime::format_rfc3339_seconds(earliest_end(testbed, stay)?);
+    let until = humantime::format_rfc3339_seconds(SystemTime::now() + stay);
     Ok(OperationReport::success(format!(
         "{identity} keeps its delays at least until {until}, or until `longhaul clear {}`",
         identity.option
     )))
-}
-
-/// Returns the time at which the first node loses its delays, just after they were extended by
-/// `stay`. An earlier command may have given some or all hosts a later end.
-pub(super) fn earliest_end(
-    testbed: &mut dyn Testbed,
-    stay: Duration,
-) -> Result<SystemTime, TestbedError> {
-    let requested = SystemTime::now() + stay;
-    if !testbed.agents().remember_members {
-        return Ok(requested);
-    }
-
-    let statuses = testbed.statuses()?;
-    let ends = network_ends(&statuses);
-    let agents =
-        (0..statuses.len()).filter(|node| testbed.has_agent(*node) && statuses[*node].is_ok());
-    // A host does not report its end while another command holds it.
-    let ends = agents.map(|node| ends.get(&node).copied().unwrap_or(requested));
-    Ok(ends.min().unwrap_or(requested))
 }

@@ -133,9 +133,7 @@ impl NodeListing {
     }
 }
 
-pub(super) fn network_ends(
-    statuses: &[Result<NodeStatus, String>],
-) -> BTreeMap<NodeIndex, SystemTime> {
+fn network_ends(statuses: &[Result<NodeStatus, String>]) -> BTreeMap<NodeIndex, SystemTime> {
     statuses
         .iter()
         .enumerate()

@@ -1,10 +1,10 @@
 //! Replaces the matrix of a testbed on the nodes that answer, and leaves its rules in force.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use super::ConnectedTestbed;
-use super::leases::earliest_end;
 use crate::TestbedError;
+use crate::ownership::MatrixOwner;
 use crate::port::{UnresolvedDelays, this_command};
 use crate::real_delays::RealDelays;
 use crate::refresh::RefreshOutcome;
@@ -17,7 +17,7 @@ const SHARED_TOKEN: &str = "refresh";
 impl ConnectedTestbed {
     /// Gives the nodes the network `intended`, which is `delays` matched to them, for the time
     /// `stay`. Fails with [`ErrorKind::Held`](crate::ErrorKind::Held) while another command holds
-    /// the nodes, or they play a timeline.
+    /// the nodes, they play a timeline, or they have another's matrix.
     pub fn refresh(
         &mut self,
         delays: &UnresolvedDelays,
@@ -32,9 +32,11 @@ impl ConnectedTestbed {
             stay,
         };
 
-        // Both steps come before the claim, which stops the process that follows containers.
+        // These steps come before the claim, which stops the process that follows containers.
         let survey = self.survey()?;
         refuse_replay(&self.identity, self.testbed.statuses()?.iter().flatten())?;
+        let owner = MatrixOwner::this_command(&delays.place, true);
+        self.take_over(owner.clone(), Some(&matrix.rows))?;
         let mut holder = this_command("apply --refresh");
         if !self.facts.is_local {
             SHARED_TOKEN.clone_into(&mut holder.token);
@@ -42,9 +44,13 @@ impl ConnectedTestbed {
         self.claim_to_detach(&holder)?;
 
         let edit = if self.has_real_network() {
-            // Another refresh must not add delays while the hosts' own latency is measured.
+            // Another refresh must not add delays while the hosts' own latency is measured, and may
+            // have brought its matrix since the first check.
             self.testbed.reserve()?;
-            let edit = RealDelays::record(self).and_then(|()| self.replace_matrix(delays, &matrix));
+            let edit = self
+                .take_over(owner, Some(&matrix.rows))
+                .and_then(|_| RealDelays::record(self))
+                .and_then(|()| self.replace_matrix(delays, &matrix));
             self.testbed.release();
             edit?
         } else {
@@ -53,9 +59,9 @@ impl ConnectedTestbed {
 
         let mut outcome = RefreshOutcome::new(self.identity.clone(), &edit, self.scope());
         outcome.miss(survey.absent.into_iter().chain(survey.stopped));
-        outcome.until = stay
-            .map(|stay| earliest_end(&mut *self.testbed, stay))
-            .transpose()?;
+        outcome.until = stay.map(|stay| SystemTime::now() + stay);
+        let states = (0..self.nodes().len()).map(|node| self.testbed.state(node).connectivity);
+        outcome.connectivity = self.names().into_iter().zip(states).collect();
         Ok(outcome)
     }
 
