@@ -116,7 +116,7 @@ const VOIDS: [Void; 19] = [
     },
     Void {
         finding: "met no traffic on port 7002;",
-        ..idle("$ON python3 idle.py './longhaul reject --only 7000,7002'")
+        ..idle("$ON python3 idle.py './longhaul reject --only 7000,7002' ask")
     },
     Void {
         finding: "met no traffic on port 7002;",

@@ -43,6 +43,8 @@ pub struct TcpSocket {
     pub is_opening: bool,
     /// True if the program has closed the connection, or at least its own direction.
     pub is_closing: bool,
+    /// True if the other end has done so.
+    pub is_peer_closing: bool,
     /// The number of timeouts since the last acknowledgement.
     pub retransmissions: u8,
     family: u8,
@@ -188,6 +190,8 @@ fn parse(body: &[u8]) -> Option<TcpSocket> {
     const FLAG_PENDING: [u8; 4] = [2, 4, 9, 11];
     /// `FIN_WAIT1`, `FIN_WAIT2`, `LAST_ACK` and `CLOSING`.
     const CLOSING: [u8; 4] = [4, 5, 9, 11];
+    /// `CLOSE_WAIT`, `LAST_ACK` and `CLOSING`.
+    const PEER_CLOSING: [u8; 3] = [8, 9, 11];
     let [family, state, timer, retransmissions] = field(body, 0)?;
     let id: SocketId = field(body, 4).filter(|_| timer != TIME_WAIT_TIMER)?;
     let [local, peer] = [(0, 4), (2, 20)].map(|(port, address)| {
@@ -208,6 +212,7 @@ fn parse(body: &[u8]) -> Option<TcpSocket> {
             .saturating_sub(u32::from(FLAG_PENDING.contains(&state))),
         is_opening: state == SYN_SENT,
         is_closing: CLOSING.contains(&state),
+        is_peer_closing: PEER_CLOSING.contains(&state),
         retransmissions,
         family,
         id,

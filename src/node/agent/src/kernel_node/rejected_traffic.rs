@@ -99,6 +99,11 @@ impl RejectedTraffic<'_> {
         find_server(&servers.only, server)
     }
 
+    /// Returns `true` if a socket with this `peer` is a client whose server is out of reach.
+    pub(super) fn is_client(self, peer: SocketAddr, ends: &LocalEnds) -> bool {
+        self.rejection.is_wrapped && !ends.is_within_node(peer)
+    }
+
     /// Returns the server of a connection, unless its client is spared or its other socket counts.
     fn server_end(
         self,

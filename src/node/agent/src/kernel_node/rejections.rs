@@ -4,7 +4,7 @@
 //! segment and the reset take the emulated paths like any packet. The kernel removes the table when
 //! the agent exits.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 
 use super::error::NodeError;
@@ -28,6 +28,9 @@ const COUNT: &str = "count";
 /// Number of ended rejections that the status still lists.
 const KEPT_TALLIES: usize = 64;
 
+/// Number of reset connections for which a later FIN of the client is counted.
+const WATCHED_RESETS: usize = 64;
+
 /// Keeps a batch within the default send buffer of a netlink socket.
 const EDITS_PER_BATCH: usize = 128;
 
@@ -46,16 +49,15 @@ struct EnforcedRejection {
     /// The connections that were open at the last command, and at all commands.
     last_open: u64,
     open: u64,
-    /// The number of connections that were reset, by the index of their selector.
-    reset: BTreeMap<usize, u64>,
+    resets: Vec<ResetConnection>,
 }
 
-#[derive(Clone, Copy, Default)]
-struct ServerCounts {
-    /// The refused openings, or the dropped segments with data.
-    stopped: u64,
-    /// The connections whose client had closed them before their reset could reach it.
-    closed: u64,
+/// A connection that was open at a command. It is no evidence if its client has closed it before
+/// the reset could arrive.
+struct ResetConnection {
+    /// The index of its selector.
+    server: usize,
+    was_closed: bool,
 }
 
 impl Rejections {
@@ -111,7 +113,7 @@ impl Rejections {
             has_counter: true,
             last_open: 0,
             open: 0,
-            reset: BTreeMap::new(),
+            resets: Vec::new(),
         };
         let outcome = enforced.enforce(surroundings);
         // The rollback of a failed change removes the table.
@@ -167,51 +169,50 @@ fn create_table(
 
 impl EnforcedRejection {
     fn tally(&self) -> RejectionTally {
-        let counts = self.counts();
-        let mut total = 0;
-        let mut used_servers = Vec::new();
+        let counters = self.table.counters().and_then(|counters| {
+            let missing = || io::Error::other("the node's firewall has no counter");
+            self.has_counter.then_some(counters).ok_or_else(missing)
+        });
+        let count = |name| {
+            counters
+                .as_ref()
+                .ok()
+                .and_then(|all| all.get(&name).copied())
+                .unwrap_or(0)
+        };
+
+        let stopped: Vec<u64> = (0..self.servers().len())
+            .map(|server| count(stopped_counter(server)))
+            .collect();
+        let mut is_used: Vec<bool> = stopped.iter().map(|count| *count > 0).collect();
         let mut closed = 0;
-        for (index, server) in self.servers().iter().enumerate() {
-            let own = counts.as_ref().map_or_default(|counts| counts[index]);
-            let reset = self.reset.get(&index).copied().unwrap_or_default();
-            closed += own.closed.min(reset);
-            total += own.stopped;
-            if own.stopped > 0 || reset > own.closed {
-                used_servers.push(*server);
+        for (index, reset) in self.resets.iter().enumerate() {
+            if reset.was_closed || count(closed_counter(index)) > 0 {
+                closed += 1;
+            } else if let Some(is_used) = is_used.get_mut(reset.server) {
+                *is_used = true;
             }
         }
 
+        let servers = self.servers().iter().zip(is_used);
         RejectionTally {
             key: self.rejection.key.clone(),
             last_open: self.last_open,
-            total: match (self.rejection.drops_open, total) {
+            total: match (self.rejection.drops_open, stopped.iter().sum::<u64>()) {
                 // Unlike a reset, silence does not reach a program that sends nothing.
                 (true, 0) => 0,
                 (true, _) => self.open,
                 (false, refused) => self.open.saturating_sub(closed) + refused,
             },
-            used_servers,
-            uncounted: counts.err().map(|error| error.to_string()),
+            used_servers: servers
+                .filter_map(|(server, is_used)| is_used.then_some(*server))
+                .collect(),
+            uncounted: counters.err().map(|error| error.to_string()),
         }
     }
 
     fn servers(&self) -> &[PacketSelector] {
         &self.rejection.servers.only
-    }
-
-    /// Returns the counts of each selector.
-    fn counts(&self) -> io::Result<Vec<ServerCounts>> {
-        let counters = self.table.counters()?;
-        (0..self.servers().len())
-            .map(|index| {
-                Some(ServerCounts {
-                    stopped: *counters.get(&stopped_counter(index))?,
-                    closed: *counters.get(&closed_counter(index))?,
-                })
-            })
-            .collect::<Option<_>>()
-            .filter(|_| self.has_counter)
-            .ok_or_else(|| io::Error::other("the node's firewall has no counter"))
     }
 
     /// Follows a repeated command, or a change of the clients.
@@ -253,26 +254,53 @@ impl EnforcedRejection {
             open.len()
         } else {
             self.commit(&refusing_rules(traffic, self.has_counter))?;
-            let open = selected_connections(&sockets, traffic, &ends)?;
-            let mut closings = Vec::new();
-            for (socket, server) in &open {
-                *self.reset.entry(*server).or_default() += 1;
-                let closing = Rule::default()
-                    .connection(socket.peer, socket.local)
-                    .closing();
-                let rule = closing.count(&closed_counter(*server));
-                // The peer of a wrapped command's own socket is the server.
-                let is_server = !self.rejection.is_wrapped || ends.is_within_node(socket.peer);
-                closings.extend(
-                    (self.has_counter && is_server).then_some(TableEdit::AddRule(INPUT, rule)),
-                );
-            }
-            self.commit(&closings)?;
+            let resets = self.watch_closings(&sockets, traffic, &ends)?;
+            self.resets.extend(resets);
             self.reset(&sockets, traffic, &ends)?
         };
         self.last_open += count as u64;
         self.open += count as u64;
         Ok(())
+    }
+
+    /// Lists the connections that are about to be reset, and counts the FINs that are still on
+    /// their way.
+    fn watch_closings(
+        &self,
+        sockets: &TcpSockets,
+        traffic: RejectedTraffic<'_>,
+        ends: &LocalEnds,
+    ) -> Result<Vec<ResetConnection>, NodeError> {
+        let is_client = |socket: &TcpSocket| traffic.is_client(socket.peer, ends);
+        let open = selected_connections(sockets, traffic, ends)?;
+        let mut edits = Vec::new();
+        for (index, (socket, _)) in (self.resets.len()..WATCHED_RESETS).zip(&open) {
+            if self.has_counter && !is_client(socket) {
+                let name = closed_counter(index);
+                let closing = Rule::default()
+                    .connection(socket.peer, socket.local)
+                    .closing();
+                let rule = TableEdit::AddRule(INPUT, closing.count(&name));
+                edits.extend([TableEdit::AddCounter(name), rule]);
+            }
+        }
+        self.commit(&edits)?;
+
+        // A FIN that has arrived before its rule shows in the state.
+        let mut live = sockets.connections().map_err(NodeError::Reset)?;
+        live.retain(|own| {
+            if is_client(own) {
+                !own.is_closing
+            } else {
+                !own.is_peer_closing
+            }
+        });
+        let live: BTreeSet<_> = live.iter().map(|own| (own.local, own.peer)).collect();
+        let resets = open.into_iter().map(|(socket, server)| ResetConnection {
+            server,
+            was_closed: !live.contains(&(socket.local, socket.peer)),
+        });
+        Ok(resets.collect())
     }
 
     /// Resets the open connections, and returns their number.
@@ -284,9 +312,7 @@ impl EnforcedRejection {
     ) -> Result<usize, NodeError> {
         let is_selected =
             |socket: &TcpSocket| traffic.select(socket.local, socket.peer, ends).is_some();
-        // These sockets are clients, whose servers are out of reach.
-        let is_client =
-            |socket: &TcpSocket| self.rejection.is_wrapped && !ends.is_within_node(socket.peer);
+        let is_client = |socket: &TcpSocket| traffic.is_client(socket.peer, ends);
         let clients = |is_opening: bool| {
             let mut found = sockets.connections().map_err(NodeError::Reset)?;
             found.retain(|own| is_client(own) && is_selected(own) && own.is_opening == is_opening);
@@ -336,18 +362,18 @@ fn selected_connections(
         .collect())
 }
 
+/// Names the counter of the refused openings, or the dropped segments, of a selector.
 fn stopped_counter(server: usize) -> String {
     format!("stopped{server}")
 }
 
-fn closed_counter(server: usize) -> String {
-    format!("closed{server}")
+fn closed_counter(reset: usize) -> String {
+    format!("closed{reset}")
 }
 
 fn counters(servers: &[PacketSelector]) -> Vec<TableEdit> {
     (0..servers.len())
-        .flat_map(|index| [stopped_counter(index), closed_counter(index)])
-        .map(TableEdit::AddCounter)
+        .map(|index| TableEdit::AddCounter(stopped_counter(index)))
         .collect()
 }
 
