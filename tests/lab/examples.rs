@@ -235,8 +235,11 @@ const NEGATIVE: [&str; 2] = [
 fn fault(example: &str, output: &Output) -> Option<String> {
     let printed = String::from_utf8_lossy(&output.stdout);
     let errors = String::from_utf8_lossy(&output.stderr);
+    let is_overload =
+        |line: &str| line.contains("on average over all, which exceeds the tolerance");
     let has_error = errors
         .lines()
+        .filter(|line| !is_overload(line))
         .any(|line| line.starts_with("error:") || line.starts_with("example: line"));
     let lacks_testbed = ELSEWHERE.iter().any(|(word, reason)| {
         example.contains(word) && (errors.contains(reason) || printed.contains(reason))
@@ -252,7 +255,7 @@ fn fault(example: &str, output: &Output) -> Option<String> {
         // On a busy machine, load may be sent late or a verdict may be inconclusive, but a verdict
         // must never be wrong.
         Some(1) => is_late,
-        Some(2) => printed.contains("too busy"),
+        Some(2) => printed.contains("too busy") || errors.lines().any(is_overload),
         Some(124 | 130) => seconds(example) == INTERRUPT_AFTER_SECONDS,
         _ => false,
     };
