@@ -136,7 +136,9 @@ fn renew(args: &ApplyArgs, known: Option<&Inventory>) -> bool {
 
     let owner = MatrixOwner::this_command(&args.source_name(), true);
     let renewed = args.target.select(&args.kube).and_then(|selection| {
-        let mut testbed = selection.connect(ConnectPurpose::Change)?;
+        let mut testbed = args
+            .target
+            .connect_for(&*selection, ConnectPurpose::Change)?;
         Ok(testbed.renew(&owner, stay)?)
     });
     renewed.or_log("cannot renew the last matrix") > Some(0)

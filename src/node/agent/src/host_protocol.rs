@@ -78,6 +78,7 @@ pub struct HostSettings {
     /// The packets of longhaul's own ssh connections, which pass a path that is cut.
     pub control: BTreeSet<PacketSelector>,
     /// The link-local addresses of the peers, each with an impaired address of its host.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub link_local: BTreeMap<IpAddr, IpAddr>,
     /// The lead of the host's clock over the one that the ends of new rules refer to.
     pub clock_lead_ms: i64,

@@ -47,11 +47,8 @@ impl HostTestbed {
             .map(|(answer, node)| {
                 let answer = answer.map_err(HandshakeError::Failed)?;
                 self.note_clock(*node, &answer);
-                if let Ok(failure) = longhaul_core::json::from_ref(&answer.value["failed"]) {
-                    let RequestFailure { message, .. } = self.starter.explain(failure);
-                    return Err(HandshakeError::Failed(message));
-                }
-                read(answer.value).inspect(|hello| self.log_handshake(*node, hello))
+                read(answer.value, |failure| self.starter.explain(failure))
+                    .inspect(|hello| self.log_handshake(*node, hello))
             })
             .collect())
     }
@@ -167,7 +164,13 @@ impl HostTestbed {
     }
 }
 
-fn read(mut answer: Value) -> Result<Handshake, HandshakeError> {
+fn read(
+    mut answer: Value,
+    explain: impl FnOnce(RequestFailure) -> RequestFailure,
+) -> Result<Handshake, HandshakeError> {
+    if let Ok(failure) = longhaul_core::json::from_ref(&answer["failed"]) {
+        return Err(HandshakeError::Failed(explain(failure).message));
+    }
     if answer["hello"]["protocol"] != PROTOCOL {
         return Err(HandshakeError::OtherProtocol);
     }
@@ -185,6 +188,7 @@ mod tests {
 
     #[test]
     fn only_the_own_protocol_is_accepted() {
+        let read = |answer| read(answer, std::convert::identity);
         let hello = |protocol: Option<u32>| {
             let place = json!({"interface": "eth0", "addresses": ["10.0.0.1"]});
             json!({"hello": {"version": "9", "protocol": protocol, "boot": "b", "place": place}})

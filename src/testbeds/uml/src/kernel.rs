@@ -169,7 +169,7 @@ mod tests {
         let hash = fnv1a(RECIPE.iter().flat_map(|(_, text)| text.bytes()));
         assert_eq!(
             format!("{hash:016x}"),
-            "453910d1b38f7efd",
+            "32f64bbad35d80bd",
             "the recipe has changed; update this hash, and CACHED_NAMES if users need the new kernel"
         );
     }

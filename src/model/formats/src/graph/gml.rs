@@ -103,7 +103,9 @@ pub(super) fn parse<'a>(
                     check_graph_attributes(defaults, &mut graph);
                 }
                 GmlValue::List(_) => graph.ignored.check(IgnoredItemKind::Element, key),
-                _ => check_graph_attributes(std::slice::from_ref(entry), &mut graph),
+                GmlValue::Scalar(_) => {
+                    check_graph_attributes(std::slice::from_ref(entry), &mut graph);
+                }
             },
         }
     }

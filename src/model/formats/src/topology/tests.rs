@@ -166,7 +166,7 @@ fn ignored_keys_and_elements_are_reported() {
 #[test]
 fn link_with_a_lower_mtu_than_a_lab_is_refused() {
     let with_mtu = |mtu: u32| read_paths(&LAB.replacen("type: veth", &format!("mtu: {mtu}"), 1));
-    let error = with_mtu(1_400).unwrap_err().to_string();
+    let error = with_mtu(1_400).unwrap_err();
     assert!(
         error.contains("`mtu: 1400` would have no effect"),
         "{error}"
