@@ -69,27 +69,7 @@ pub(super) fn run(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
             state.hosts = args.target.inventory().cloned();
             Ok(code)
         }
-        Err(RefreshError::Input(error) | RefreshError::Other(error)) if is_obstacle(&error) => {
-            // Some hosts may still have the matrix of this job.
-            renew(args, None);
-            let why = format!("{error:#}");
-            report_obstacle(
-                args,
-                &why,
-                state.history.record_obstacle(&why, is_watched),
-                out,
-            )
-        }
-        Err(RefreshError::Input(error)) if renew(args, state.hosts.as_ref()) => {
-            let why = format!("{error:#}; the hosts keep the last good matrix");
-            report_obstacle(
-                args,
-                &why,
-                state.history.record_input_error(&why, is_watched),
-                out,
-            )
-        }
-        Err(RefreshError::Input(error) | RefreshError::Other(error)) => Err(error),
+        Err(error) => handle_failure(args, error, &mut state, is_watched, out),
     };
 
     state.remarks.extend(output::remarks());
@@ -110,12 +90,30 @@ fn is_obstacle(error: &anyhow::Error) -> bool {
     matches!(kind, Some(ErrorKind::Held | ErrorKind::NoNodes))
 }
 
-fn report_obstacle(
+/// Renews what the hosts have of this job, and reports why they have not got the file. Returns the
+/// error instead if it is not likely to pass, and nothing was renewed.
+fn handle_failure(
     args: &ApplyArgs,
-    why: &str,
-    news: Option<Message>,
+    error: RefreshError,
+    state: &mut RefreshState,
+    is_watched: bool,
     out: &mut dyn Write,
 ) -> anyhow::Result<ExitCode> {
+    let error = match error {
+        RefreshError::Other(error) if !is_obstacle(&error) => return Err(error),
+        RefreshError::Input(error) | RefreshError::Other(error) => error,
+    };
+    let is_renewed = renew(args, state.hosts.as_ref());
+
+    let mut why = format!("{error:#}");
+    let news = if is_obstacle(&error) {
+        state.history.record_obstacle(&why, is_watched)
+    } else if is_renewed {
+        why.push_str("; the hosts keep the last good matrix");
+        state.history.record_input_error(&why, is_watched)
+    } else {
+        return Err(error);
+    };
     output::summarize(out, false, news)?;
     let document = json!({ "not_refreshed": why });
     args.json

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use longhaul_harness::wait_until;
 
-use crate::fixture::in_own_namespaces;
+use crate::fixture::{by_v4, in_own_namespaces};
 use crate::site::{APPLIED_MS, Layout, Site};
 use crate::traffic::CUT;
 
@@ -56,10 +56,26 @@ fn public_and_private_addresses_are_impaired() {
 
 #[test]
 fn one_entry_selects_the_network_for_all() {
+    check_second_network("");
+}
+
+#[test]
+fn mistyped_address_does_not_select_the_network_of_the_default_route() {
+    check_second_network(", addresses: [10.11.1.2]");
+}
+
+/// Asserts that exactly eth1 is delayed, if h1 is listed with its address there.
+fn check_second_network(second_entry: &str) {
     in_own_namespaces(|| {
         let site = Site::new(Layout::TwoNetworks, 2);
+        for host in 0..2 {
+            site.shell_on(
+                host,
+                &format!("ip route add default via {}", by_v4(site.operator)),
+            );
+        }
         site.shell_on(1, "ip address add 10.10.1.50/24 dev eth1");
-        write_inventory(&site, [", addresses: [10.10.1.1]", ""]);
+        write_inventory(&site, [", addresses: [10.10.1.1]", second_entry]);
         site.run(REFRESH, 0);
 
         for (from, address, expected_ms) in [

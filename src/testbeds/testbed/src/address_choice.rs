@@ -183,14 +183,20 @@ impl HostLayout {
     }
 
     /// Finds the interfaces that the listed addresses and allowed interfaces select, once the
-    /// routes are known. A host with neither takes those that lead to the others' networks.
+    /// routes are known. A host with neither takes those that lead to the others' networks. So does
+    /// one whose addresses all lie behind a router, as they may be mistyped instead of public.
     pub fn select_networks(&mut self) {
         for node in 0..self.hosts.len() {
             let host = &self.hosts[node];
             if !host.is_surveyed() {
                 continue;
             }
-            let mut selected = host.interfaces_toward(&host.listed);
+            let mut direct = host.listed.clone();
+            direct.retain(|address| {
+                let route = host.survey.routes.get(address);
+                route.is_none_or(|route| route.gateway.is_none())
+            });
+            let mut selected = host.interfaces_toward(&direct);
             if selected.is_empty() {
                 selected.clone_from(&host.allowed);
             }
@@ -214,6 +220,9 @@ impl HostLayout {
             .collect();
         for host in self.hosts.iter_mut().filter(|it| it.selected.is_empty()) {
             host.selected = host.interfaces_toward(&selected);
+            if host.selected.is_empty() {
+                host.selected = host.interfaces_toward(&host.listed);
+            }
         }
     }
 

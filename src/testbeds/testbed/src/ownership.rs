@@ -93,20 +93,21 @@ impl fmt::Display for MatrixOwner {
 
 /// Returns `true` if both rows impair the paths to `nodes` alike, and have no further paths.
 pub(crate) fn is_same_matrix(old: &Row, new: &Row, nodes: &[Node]) -> bool {
-    // The text leaves out the random streams, which depend on the order of the nodes.
-    let describe = |row: &Row, node: &Node| {
-        let path = row.to_node(node);
-        let ports = path
-            .ports
-            .iter()
-            .map(|(service, own)| format!("{service} {own}"));
-        (path.all.to_string(), ports.collect::<Vec<_>>())
-    };
     old.paths.len() == new.paths.len()
         && old.downlink.as_ref().map(|it| &it.link) == new.downlink.as_ref().map(|it| &it.link)
         && nodes
             .iter()
             .all(|node| describe(old, node) == describe(new, node))
+}
+
+/// Describes the path to `node` without its random streams, which depend on the order of the nodes.
+fn describe(row: &Row, node: &Node) -> (String, Vec<String>) {
+    let path = row.to_node(node);
+    let ports = path
+        .ports
+        .iter()
+        .map(|(service, own)| format!("{service} {own}"));
+    (path.all.to_string(), ports.collect::<Vec<_>>())
 }
 
 #[cfg(test)]
