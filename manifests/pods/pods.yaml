@@ -118,7 +118,7 @@ spec:
         app.kubernetes.io/name: longhaul-pods
         app.kubernetes.io/part-of: longhaul
         app.kubernetes.io/version: "0.9.0-dev"
-        longhaul.dev/protocol: "13"
+        longhaul.dev/protocol: "14"
     spec:
       serviceAccountName: longhaul-pods
       nodeSelector: {kubernetes.io/os: linux}

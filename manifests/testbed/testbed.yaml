@@ -113,7 +113,7 @@ spec:
         app.kubernetes.io/name: longhaul-testbed
         app.kubernetes.io/part-of: longhaul
         app.kubernetes.io/version: "0.9.0-dev"
-        longhaul.dev/protocol: "13"
+        longhaul.dev/protocol: "14"
     spec:
       serviceAccountName: longhaul-testbed
       nodeSelector: {kubernetes.io/os: linux}

@@ -16,6 +16,7 @@ use super::output_formatting::to_json;
 use super::printed_objects::{self, ObjectArgs};
 use super::shared_args::{MatrixInputArgs, NodeBackendArgs};
 use super::testbed_selection::TestbedSelectionArgs;
+use longhaul_agent::matrix_owner::MatrixOwner;
 use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::Message;
@@ -25,7 +26,6 @@ use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::{Expiry, IntendedNetwork, NetworkChanges, Regions, RuleChange};
 use longhaul_shaping::Row;
 use longhaul_testbed::lab_settings::LabSettings;
-use longhaul_testbed::ownership::MatrixOwner;
 use longhaul_testbed::port::{
     ConnectPurpose, ConnectedTestbed, MonitorEvent, TestbedSelection, UnresolvedDelays,
     this_command, writes,

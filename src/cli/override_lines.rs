@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use longhaul_agent::intent::NodeIntent;
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_network::intended::PathOverride;
 use longhaul_shaping::{PathImpairments, Row, Topology};
@@ -136,13 +137,14 @@ pub(super) fn document(path: &PathOverride, nodes: &[Node]) -> Value {
 pub(super) fn rates_in_effect(
     paths: &[PathOverride],
     nodes: &[Node],
-    rows: &[(Row, Row)],
+    intents: &[(NodeIntent, NodeIntent)],
 ) -> Vec<String> {
     let lines = paths.iter().filter_map(|path| {
         let [from, to] = [path.from, path.to].map(|node| &nodes[node].name);
         let uplink = path.now.all.uplink.map(|link| (link.rate, "up", from));
-        let (_, receiver) = &rows[path.to];
+        let (_, receiver) = &intents[path.to];
         let downlink = receiver
+            .row()
             .downlink
             .as_ref()
             .map(|own| (own.link.rate, "down", to));

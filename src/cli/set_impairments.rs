@@ -10,10 +10,11 @@ use anyhow::{Context, ensure};
 use clap::{ArgGroup, Args};
 use serde_json::{Value, json};
 
+use super::exit_codes::yes_or_no;
 use super::json_option::JsonOutputArgs;
 use super::output_formatting::json_instead;
 use super::override_lines::{
-    self, DownlinkOverride, LinkOverride, describe, document, is_visible, rates_in_effect,
+    self, DownlinkOverride, LinkOverride, document, is_visible, rates_in_effect,
 };
 use super::path_options::PathOptions;
 use super::selector_options::{SelectorOptions, with_port_hint};
@@ -23,12 +24,12 @@ use super::timed_change::{ChangeDurationArgs, change_notes, closing};
 use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::{Message, results};
-use longhaul_core::topology::{Node, NodeIndex};
+use longhaul_core::topology::Node;
 use longhaul_formats::{ReadOptions, read_bytes};
 use longhaul_netns::wrapper_lab::is_wrapper;
 use longhaul_network::intended::{
-    IntendedNetwork, LinkState, PathChanges, PathOverride, PathRule, RULE_FIELDS, Regions,
-    RuleChange, link_notes,
+    IntendedNetwork, LinkState, PathChanges, PathOverride, PathRule, PortFilter, RULE_FIELDS,
+    Regions, RuleChange, link_notes,
 };
 use longhaul_testbed::port::{ConnectedTestbed, RuleEditOutcome, writes};
 use longhaul_verify::judgement::queue_note_of;
@@ -48,8 +49,8 @@ Examples:
   longhaul set paris oslo,tokyo --delay +20ms --both  # 20 ms more, both ways
   longhaul set 'par*' '*' --rate 10mbit               # a pattern, each path
   longhaul set eu overseas --loss 5% --region-file net.yaml
-  longhaul set paris tokyo --clear                    # undo the overrides
-  longhaul set --clear                                # undo them on all paths
+  longhaul set paris tokyo --clear                    # remove their rules
+  longhaul set --clear                                # remove all rules
 
 Other paths and values stay unchanged. `longhaul status` lists these overrides; the next `apply`
 discards them. They also apply to nodes that start later and to the steps of a timeline, but never
@@ -87,7 +88,7 @@ pub(super) struct SetArgs {
     /// Bring a failed link, node or router back up
     #[arg(long, group = "change", conflicts_with_all = ["clear", "stay"])]
     repair: bool,
-    /// Undo `longhaul set` on these paths
+    /// Remove the rules of `set` for these nodes and ports
     #[arg(long, group = "change", conflicts_with_all = RULE_FIELDS.iter().map(|field| field.name).chain(["up", "down", "rtt", "profile", "stay"]))]
     clear: bool,
     /// Marks a change of a client, which `--clear` with the same tag then undoes alone.
@@ -134,10 +135,6 @@ impl SetArgs {
 
     fn changes(&self) -> anyhow::Result<Vec<RuleChange>> {
         let ports = self.selectors.ports(&self.target)?;
-        ensure!(
-            ports.is_empty() || !self.clear,
-            "--clear restores all ports of a path; remove --only and --except"
-        );
         ensure!(
             ports.except.is_empty() || !(self.options.has("rate") || self.options.has_links()),
             "all ports share the bandwidth of their path, so --except cannot spare one; name the \
@@ -186,8 +183,8 @@ pub(super) fn run(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCod
 /// were applied with `--unshared`.
 fn check_link_sharing(testbed: &mut ConnectedTestbed) -> anyhow::Result<()> {
     let statuses = testbed.testbed().statuses()?;
-    let mut rows = statuses.iter().flatten().map(|status| &status.row);
-    let links = rows.find_map(|row| row.as_applied().topology.as_deref());
+    let mut rows = statuses.iter().flatten().map(|status| status.intent.base());
+    let links = rows.find_map(|row| row.topology.as_deref());
     ensure!(
         links.is_none_or(|links| links.is_shared() || links.has_rates()),
         "paths share the rates of links only in labs; to give each path the full rate, give the \
@@ -225,10 +222,17 @@ fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let changes = outcome.changes(testbed.scope());
     let set_links = outcome.topologies().map_or_default(LinkOverride::between);
     note_missing_effects(args, &outcome);
+    if !args.clear {
+        output::eprint(overridden_ports_note(
+            &args.selectors.ports(&args.target)?,
+            &outcome.paths,
+        ));
+    }
     let RuleEditOutcome {
         nodes,
         mut paths,
-        rows,
+        intents,
+        leaks,
         operations,
         backend_note,
         notes,
@@ -237,7 +241,7 @@ fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     output::eprint(change_notes(&mut testbed, &notes));
     output::eprint(backend_note.map(Message::note));
     let limits = if args.options.has("rate") {
-        rates_in_effect(&paths, &nodes, &rows)
+        rates_in_effect(&paths, &nodes, &intents)
     } else {
         Vec::new()
     };
@@ -247,15 +251,18 @@ fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let nodes = &nodes[..];
     let downlinks: Vec<DownlinkOverride> = nodes
         .iter()
-        .zip(&rows)
-        .filter_map(|(node, (before, now))| DownlinkOverride::between(node, before, now))
+        .zip(&intents)
+        .filter_map(|(node, (before, now))| {
+            DownlinkOverride::between(node, before.row(), now.row())
+        })
         .collect();
+    let code = yes_or_no(leaks.is_empty());
     if json_instead(&args.json, out, formats::SET, || {
         let paths: Vec<Value> = paths.iter().map(|path| document(path, nodes)).collect();
         let downlinks: Vec<Value> = downlinks.iter().map(DownlinkOverride::document).collect();
-        json!({ testbed.identity.kind: testbed.identity.name, "paths": paths, "downlinks": downlinks, "links": set_links, "operations": operations, "changes": changes, "until": end.time().map(|time| time.to_string()) })
+        json!({ testbed.identity.kind: testbed.identity.name, "paths": paths, "downlinks": downlinks, "links": set_links, "operations": operations, "changes": changes, "kept": leaks, "until": end.time().map(|time| time.to_string()) })
     })? {
-        return Ok(ExitCode::SUCCESS);
+        return Ok(code);
     }
     let mut lines: Vec<String> = set_links.iter().map(LinkOverride::line).collect();
     lines.extend(override_lines::lines(&paths, nodes));
@@ -266,7 +273,7 @@ fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     messages.extend(notes_on_paths(args, &paths, nodes));
     if paths.is_empty() && args.to.is_some() && !args.clear {
         messages.push(Message::result(pending_note(&mut testbed)));
-    } else if changes.is_empty() {
+    } else if changes.is_empty() && leaks.is_empty() {
         messages.push(Message::note(
             "this makes no difference to the network at present",
         ));
@@ -276,9 +283,16 @@ fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     }
     messages.push(Message::detail(writes(operations)));
     let done = if args.clear { "undone" } else { "set" };
-    messages.extend(closing(format!("{done} on {testbed}"), end, &args.duration));
-    output::summarize(out, true, messages)?;
-    Ok(ExitCode::SUCCESS)
+    if leaks.is_empty() {
+        messages.extend(closing(format!("{done} on {testbed}"), end, &args.duration));
+    }
+    messages.extend(
+        leaks
+            .iter()
+            .map(|leak| Message::failure(format!("FAIL: {leak}"))),
+    );
+    output::summarize(out, leaks.is_empty(), messages)?;
+    Ok(code)
 }
 
 /// Says when a change takes effect whose nodes are all away.
@@ -301,16 +315,6 @@ fn note_missing_effects(args: &SetArgs, outcome: &RuleEditOutcome) {
             "the links of `{end}` stay down until `longhaul set {end} --repair`"
         ))]);
     }
-    if let Some(from) = &args.from
-        && args.clear
-        && args.link.is_none()
-        && keeps_reverse_changes(outcome)
-    {
-        let to = args.to.as_deref().unwrap_or("*");
-        output::eprint([Message::note(format!(
-            "the other direction keeps its changes; to undo them, use `longhaul set '{to}' '{from}' --clear`"
-        ))]);
-    }
     if args.selectors.only.len() > 1 && args.options.has("rate") {
         output::eprint([Message::note(
             "each entry of --only gets this rate for itself",
@@ -323,25 +327,20 @@ fn note_missing_effects(args: &SetArgs, outcome: &RuleEditOutcome) {
     }
 }
 
-/// Returns `true` if the reverse of a selected path is still changed.
-fn keeps_reverse_changes(outcome: &RuleEditOutcome) -> bool {
-    let selected: BTreeSet<_> = outcome
-        .paths
+/// Returns a note if the change takes their own values from single ports that it does not name.
+fn overridden_ports_note(ports: &PortFilter, paths: &[PathOverride]) -> Option<Message> {
+    let is_named = |service| ports.only.contains(&service) || !ports.selects(service);
+    let services: BTreeSet<_> = paths
         .iter()
-        .map(|path| (path.from, path.to))
+        .flat_map(|path| path.overridden_services(is_named))
         .collect();
-    // A total loss may be a partition or a failed link, which `--clear` of a path does not end.
-    let may_be_cut = outcome.rules.partitions().next().is_some() || outcome.topologies().is_some();
-    let is_changed = |from: NodeIndex, to: NodeIndex| {
-        let (_, row) = &outcome.rows[from];
-        let receiver = &outcome.nodes[to];
-        let now = row.to_node(receiver);
-        !(may_be_cut && now.all.expected_loss() >= 1.0)
-            && describe(&now) != describe(&row.as_applied().to_node(receiver))
-    };
-
-    selected.iter().any(|&(from, to)| {
-        is_changed(to, from) && !(selected.contains(&(to, from)) && is_changed(from, to))
+    let names: Vec<String> = services.iter().map(ToString::to_string).collect();
+    (!names.is_empty()).then(|| {
+        Message::note(format!(
+            "this overrides the earlier rule for {}, as the later rule wins; to keep its values, \
+             set them again with --only",
+            names.join(", ")
+        ))
     })
 }
 

@@ -90,7 +90,8 @@ pub(super) struct RemoteTestbedArgs {
     /// Use only the hosts of an Ansible inventory that match this pattern, such as 'edge:!bastion'
     #[arg(long, value_name = "PATTERN", requires = "hosts")]
     limit: Option<String>,
-    /// Copy the longhaul agent to hosts that do not have it; with `no`, do not even upgrade one
+    /// Copy the longhaul agent to hosts that lack this version, even to inspect them; with `no`,
+    /// do not install or upgrade one for a change either
     #[arg(long, requires = "hosts", value_name = "yes|no", hide_possible_values = true, num_args = 0..=1, require_equals = true, default_missing_value = "yes", value_parser = BoolishValueParser::new())]
     push: Option<bool>,
     /// Impair only these interfaces of the hosts, such as eth1,eth2 [default: all shared networks]

@@ -84,8 +84,7 @@ pub(super) fn closing(line: String, end: ChangeEnd, args: &ChangeDurationArgs) -
 pub(super) fn overdue_line(rules: &Rules, statuses: &[NodeStatus]) -> Option<Message> {
     if statuses
         .iter()
-        .filter_map(|status| status.row.rules.as_ref())
-        .any(|stored| stored.schedule.is_some())
+        .any(|status| status.intent.rules().next_expiry().is_some())
     {
         return None;
     }

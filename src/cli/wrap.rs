@@ -20,6 +20,7 @@ use super::trace_selection::TimeWindowArgs;
 use super::wrap_messages::{
     depends_on_tcp, describe_network, misplaced_option, start_remedy, summary_lines,
 };
+use longhaul_agent::intent::NodeIntent;
 use longhaul_console::output;
 use longhaul_core::message::Message;
 use longhaul_core::sanitize::shown_path;
@@ -239,7 +240,7 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
     for change in args.options.wrapped_changes()? {
         rules.record(&change, &scope, &Regions::default(), &base)?;
     }
-    let rows = rules.as_base(&scope, &base);
+    let (rows, definitions) = rules.as_base(&scope, &base);
     let selection = ServerSelection::resolve(&args.selectors.only, &args.selectors.except)?;
     let name = args
         .name
@@ -255,7 +256,10 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
     let testbed: &mut dyn Testbed = &mut lab;
     match timeline {
         Some(timeline) => wrapped_trace::start(testbed, &timeline, &rules, &scope, &BACKENDS)?,
-        None => drop(testbed.apply(rows.clone(), &BACKENDS)?),
+        None => drop(testbed.apply(
+            NodeIntent::for_all(rows.clone(), &definitions, &scope),
+            &BACKENDS,
+        )?),
     }
     let signals = SignalForwarder::start()?;
     let network = WrappedNetwork::connect(&mut lab, config)?;

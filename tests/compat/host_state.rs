@@ -9,12 +9,10 @@ use std::path::Path;
 use std::process::Command;
 
 use longhaul_agent::predecessor::PredecessorState;
-use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::units::Delay;
 use longhaul_harness::{executable, fixtures};
-use longhaul_network::intended::{Expiry, NodeRules, Rules};
+use longhaul_network::intended::Expiry;
 use longhaul_shaping::{BackendChoice, Row};
-use longhaul_testbed::membership::Membership;
 use serde_json::{Value, json};
 
 use crate::json_fields::missing;
@@ -43,11 +41,18 @@ fn rows_rules_and_members_are_read_whole() {
         ("0.7.0", "agent/4-status.replies.jsonl"),
         ("0.8.0", "agent/status.json"),
     ] {
-        let (written, state) = last_status(release, file);
-        assert_eq!(json!(state.member), written["member"], "{release}");
+        let (mut written, state) = last_status(release, file);
+        let members = &mut written["member"]["settings"]["membership"];
+        *members = members.as_str().unwrap().parse().unwrap();
+        assert_eq!(
+            missing(&written["member"], &json!(state.member)),
+            None,
+            "{release}"
+        );
+
         let paths = written["row"]["paths"].as_array().unwrap();
-        assert_eq!(state.row.paths.len(), paths.len(), "{release}");
-        for (path, written) in state.row.paths.iter().zip(paths) {
+        assert_eq!(state.intent.row().paths.len(), paths.len(), "{release}");
+        for (path, written) in state.intent.row().paths.iter().zip(paths) {
             assert_eq!(json!(path.selectors), written["selectors"], "{release}");
             assert_eq!(
                 json!(path.impairment.delay),
@@ -55,34 +60,24 @@ fn rows_rules_and_members_are_read_whole() {
                 "{release}"
             );
         }
-        assert!(
-            !Rules::stored_in(&state.row).unwrap().is_empty(),
-            "{release}"
-        );
-
-        let membership = Membership::read(&NodeStatus {
-            member: state.member,
-            ..NodeStatus::default()
-        });
-        let members = written["member"]["settings"]["membership"]
-            .as_str()
-            .unwrap();
-        let lost = missing(&members.parse().unwrap(), &json!(membership.unwrap()));
-        assert_eq!(lost, None, "{release}");
+        assert!(!state.intent.rules().is_empty(), "{release}");
     }
 }
 
 #[test]
 fn refreshed_matrix_and_timed_partition_keep_their_values() {
     let (written, state) = last_status("0.8.0", "agent/status.json");
-    let row = &state.row;
+    let row = state.intent.row();
 
     assert_eq!(state.backend(), Some(BackendChoice::Auto));
-    assert_eq!(delays(row.as_applied()), [15, 110].map(Delay::from_millis));
+    assert_eq!(
+        delays(state.intent.base()),
+        [15, 110].map(Delay::from_millis)
+    );
     let to_oslo = &row.paths[0].impairment;
     assert!(to_oslo.keep_order && to_oslo.per_packet && to_oslo.reorder.is_none());
 
-    let rules = Rules::stored_in(row).unwrap();
+    let rules = state.intent.rules();
     assert_eq!(
         rules.overrides(),
         ["from paris to oslo: jitter 2ms, keep order true, loss 1%, per packet true"]
@@ -93,8 +88,8 @@ fn refreshed_matrix_and_timed_partition_keep_their_values() {
     assert_eq!(missing(&stored.parse().unwrap(), &json!(rules)), None);
 
     // The agent derives the row from the rules when one of them ends.
-    let own = NodeRules::read_any(row).unwrap().unwrap();
-    assert_eq!(own.on(row).paths, row.paths);
+    let derived = state.intent.at_step(state.intent.base().clone());
+    assert_eq!(derived.row().paths, row.paths);
 }
 
 /// Runs longhaul as cron would, with its state in `folder`. Asserts that the answer is no, and

@@ -55,7 +55,7 @@ fn ssh_errors_leave_hosts_unchanged() {
         );
         let agent = fixture.path("h1/bin/longhaul-agent");
         fs::remove_file(&agent).unwrap();
-        let (_, error) = fixture.run_expecting(&apply, 2);
+        let (_, error) = fixture.run_expecting(&[&apply[..], &["--push=no"]].concat(), 2);
         assert!(
             error.starts_with("error: node `n2`: ")
                 && error.contains("the host has no working longhaul; copy it there with --push;"),

@@ -128,6 +128,20 @@ fn heal_names_an_unnamed_host_that_may_hold_a_cut() {
 }
 
 #[test]
+fn clear_names_an_unnamed_host_that_holds_a_part_of_the_rule() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::Flat, 3);
+        site.run("set h1 --rtt 100ms --hosts h1,h2,h3", 0);
+        assert_line(
+            &site.run("set h1 --clear --hosts h1,h2", 1),
+            &["h3 may still"],
+        );
+        site.run("set h1 --clear --hosts h1,h2,h3", 0);
+        site.assert_triangle([0.0; 3]);
+    });
+}
+
+#[test]
 fn real_latency_is_subtracted_for_every_operator() {
     in_own_namespaces(|| {
         let mut site = Site::new(Layout::Flat, 4);

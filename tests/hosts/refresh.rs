@@ -239,7 +239,15 @@ fn hosts_leave_and_join() {
         let without_h3 = REFRESH.replace(",h3", "");
         site.run(&without_h3, 0);
         site.run("partition h1 --hosts h1,h2", 0);
+        site.run(REFRESH, 0);
+        site.assert_triangle([CUT, CUT, APPLIED_MS]);
+        site.run("status --hosts h1,h2,h3", 0);
+        site.run("heal --hosts h1,h2,h3", 0);
+
+        // This command has left h3 out on purpose.
+        site.run("partition h1 --hosts h1,h2", 0);
         assert_line(&site.run(REFRESH, 0), &["applies only among h1,h2"]);
+        site.assert_triangle([CUT, APPLIED_MS, APPLIED_MS]);
         site.run("heal --hosts h1,h2,h3", 0);
 
         // A host that returns takes the `heal` that has not named it.
@@ -252,6 +260,32 @@ fn hosts_leave_and_join() {
 
         site.write_matrix("net.csv", 2);
         assert_line(&site.run(REFRESH, 1), &["does not list the node `h3`"]);
+    });
+}
+
+#[test]
+fn host_that_joins_a_region_shares_its_fault() {
+    in_own_namespaces(|| {
+        let site = Site::new(Layout::Flat, 3);
+        site.fixture
+            .write("regions.csv", ",eu,us\neu,5,50\nus,50,5\n");
+        let inventory = "apiVersion: longhaul/v1\ntestbed: edge\nhosts:\n\
+                         - {name: h1, region: eu}\n- {name: h2, region: us}\n";
+        let refresh = "apply --hosts edge.yaml regions.csv --for 10m --refresh";
+        site.fixture.write("edge.yaml", inventory);
+        site.run(refresh, 0);
+        site.run("partition us --hosts edge.yaml --for 10m", 0);
+
+        let grown = format!("{inventory}- {{name: h3, region: us}}\n");
+        site.fixture.write("edge.yaml", &grown);
+        site.run(refresh, 0);
+        site.assert_triangle([CUT, CUT, 10.0]);
+
+        // The last `--for` wins.
+        site.run("partition us --hosts edge.yaml --for 3s", 0);
+        site.wait_for_round_trip(0, 2, 100.0);
+        site.wait_for_round_trip(0, 1, 100.0);
+        site.run("status --hosts edge.yaml", 0);
     });
 }
 

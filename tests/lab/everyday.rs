@@ -198,42 +198,57 @@ fn watch_reports_delays_and_traffic() {
 }
 
 #[test]
-fn clear_names_changes_that_remain_in_the_other_direction() {
+fn clear_removes_whole_rules_and_names_those_that_stay() {
     skip_without_namespaces!();
     let user = &User::all()[0];
     user.write("net.csv", "0,1\n1,0\n");
     user.succeed(&["lab", "up", "net.csv", "--detach"]);
-    user.succeed(&["set", "n1", "n2", "--rtt", "9ms"]);
-    // The second command has nothing to undo.
-    for (ends, remains) in [
-        (["n1", "n2"], true),
-        (["n1", "n2"], true),
-        (["n2", "n1"], false),
-    ] {
-        let output = user
-            .command(&["set", ends[0], ends[1], "--clear"])
-            .output()
-            .unwrap();
-        assert!(output.status.success());
-        assert_eq!(
-            String::from_utf8_lossy(&output.stderr).contains("other direction"),
-            remains
+    let set = |words: &str, code: i32| {
+        let output = user.run(&Vec::from_iter(format!("set {words}").split(' ')));
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(code), "{words}: {printed}");
+        printed
+    };
+    let rules = || {
+        let status: Value = user.succeed(&["status", "--json"]).parse().unwrap();
+        status["rules"].to_string()
+    };
+
+    set("n1 n2 --rtt 9ms", 0);
+    set("n2 n1 --clear", 0);
+    assert_eq!(rules(), "[]");
+    set("n2 n1 --clear", 0);
+
+    set("n2 --rtt 200ms", 0);
+    let wider = rules();
+    set("n1 --up 1mbit", 0);
+    for code in [0, 1] {
+        let printed = set("n1 --clear", code);
+        assert!(
+            printed.contains("`longhaul set 'n2' '*' --clear`"),
+            "{printed}"
         );
+        assert_eq!(rules(), wider);
     }
 
-    // In both cases, a rule of the other node remains on the path to n1.
-    for (changes, undo) in [
-        (&["n2 --loss 100%"][..], "n1 n2"),
-        (&["n2 --rtt 200ms", "n1 --rtt 300ms"], "n1"),
+    // A later rule for all ports overrides the first value, but adds to the second.
+    assert!(!set("n1 n2 --only 80 --delay 5ms", 0).contains("overrides"));
+    set("n1 n2 --only 80 --clear", 0);
+    assert_eq!(rules(), wider);
+    set("n1 n2 --only 80 --delay 5ms", 0);
+    for (change, is_noted) in [
+        ("--delay +1ms", false),
+        ("--loss 1%", false),
+        ("--delay 9ms", true),
     ] {
-        let set = |words: &str| user.run(&Vec::from_iter(format!("set {words}").split(' ')));
-        for change in changes {
-            assert!(set(change).status.success(), "{change}");
-        }
-        let notes = String::from_utf8(set(&format!("{undo} --clear")).stderr).unwrap();
-        assert!(notes.contains("other direction"), "{changes:?}: {notes}");
-        user.succeed(&["set", "--clear"]);
+        let printed = set(&format!("n1 n2 {change}"), 0);
+        assert_eq!(
+            printed.contains("overrides the earlier rule for tcp:80"),
+            is_noted,
+            "{printed}"
+        );
     }
+    set("--clear", 0);
 
     user.succeed(&["set", "n1", "--profile", "3g", "--rtt", "9ms"]);
     user.succeed(&["set", "n1", "--clear"]);

@@ -127,7 +127,7 @@ fn set_changes_and_restores_paths() {
             assert!(status.contains(line), "{line}: {status}");
         }
         user.succeed(&["set", "a", "b", "--clear"]);
-        assert_eq!(delays(&user), ["20.0", "60.0", "15.0"]);
+        assert_eq!(delays(&user), ["15.0", "20.0", "15.0"]);
         user.succeed(&[
             "set",
             "left",
@@ -137,7 +137,7 @@ fn set_changes_and_restores_paths() {
             "--region-file",
             "net.yaml",
         ]);
-        assert_eq!(delays(&user), ["21.0", "60.0", "16.0"]);
+        assert_eq!(delays(&user), ["16.0", "20.0", "16.0"]);
         user.succeed(&["set", "--clear"]);
         assert_eq!(delays(&user), ["20.0", "20.0", "20.0"]);
         assert!(!user.succeed(&["status"]).contains("manual overrides"));

@@ -319,7 +319,8 @@ fn wrap_fails_if_it_is_void() {
             assert_job(&user, Job::Wrap, ["", &script], code, text);
         }
     }
-    let shown = "wrap --quiet --only 6397 --rtt 20ms -- bash -c";
+    // A stall of the machine would add a finding that this example is not about.
+    let shown = "wrap --quiet --tolerance 0%,10s --only 6397 --rtt 20ms -- bash -c";
     let arguments: Vec<_> = shown
         .split(' ')
         .chain(["echo > /dev/udp/127.0.0.1/6379"])

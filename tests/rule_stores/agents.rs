@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use longhaul_agent::host_protocol::{HostSettings, MemberStatus};
+use longhaul_agent::intent::NodeIntent;
+use longhaul_agent::membership::{Member, MemberRole, Membership};
 use longhaul_agent::protocol::{ApplyOutcome, NodeStatus, Request, Response};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_network::intended::Rules;
 use longhaul_shaping::{Backend, Row};
 use longhaul_testbed::layout::HostLayout;
-use longhaul_testbed::membership::{Member, MemberRole, Membership};
 use longhaul_testbed::transaction::{AgentStore, RuleEditOutcome, commit};
 use longhaul_testbed::{AgentFacts, Connectivity, NodeResponses, NodeState, Testbed, TestbedError};
 
@@ -18,20 +19,22 @@ use crate::simulation::{Command, Incident, SimulatedTestbed, scope, without_ende
 #[derive(Default)]
 pub(crate) struct Agent {
     pub(crate) status: NodeStatus,
-    /// The number of rows that it has got.
+    /// The number of intents that it has got.
     pub(crate) writes: usize,
 }
 
 impl Agent {
-    pub(crate) fn apply(&mut self, row: Row) {
+    pub(crate) fn apply(&mut self, intent: NodeIntent) {
         self.status.backend = Some(Backend::Userspace);
-        self.status.row = row;
+        self.status.intent = intent;
         self.writes += 1;
     }
 
     /// Like [`apply`](Self::apply), for a host, which also remembers the `named` members.
-    pub(crate) fn apply_as_member(&mut self, own: NodeIndex, row: Row, named: &[Node]) {
-        let known = Membership::read(&self.status)
+    pub(crate) fn apply_as_member(&mut self, own: NodeIndex, intent: NodeIntent, named: &[Node]) {
+        let known = self
+            .status
+            .membership()
             .map_or_else(|| scope(named), |known| known.extend(&scope(named)));
         let members = known.nodes.into_iter().map(|node| Member {
             node,
@@ -51,22 +54,22 @@ impl Agent {
         };
 
         let settings = HostSettings {
-            membership: serde_json::to_string(&membership).ok(),
+            membership: Some(membership),
             ..HostSettings::default()
         };
         self.status.member = Some(MemberStatus {
             settings,
             end_ms: None,
         });
-        self.apply(row);
+        self.apply(intent);
     }
 
     pub(crate) fn end_rules(&mut self, world: &Surroundings) {
-        self.status.row = without_ended_rules(&self.status.row, world);
+        self.status.intent = without_ended_rules(&self.status.intent, world);
     }
 
-    pub(crate) fn rules(&self) -> Rules {
-        Rules::stored_in(&self.status.row).unwrap()
+    pub(crate) fn rules(&self) -> &Rules {
+        self.status.intent.rules()
     }
 }
 
@@ -112,16 +115,19 @@ impl Testbed for Connection<'_> {
             let agent = &mut self.agents[self.command.named[node]];
             let response = match request {
                 Request::Status => Response::Status(Box::new(agent.status.clone())),
-                Request::Apply { row, .. } => {
+                Request::Apply { intent, .. } => {
                     match self.layout {
-                        Some(_) => agent.apply_as_member(node, row, &self.command.edit.scope.nodes),
-                        None => agent.apply(row),
+                        Some(_) => {
+                            agent.apply_as_member(node, intent, &self.command.edit.scope.nodes);
+                        }
+                        None => agent.apply(intent),
                     }
                     Response::Applied(ApplyOutcome {
                         backend: Backend::Userspace,
                         reason: String::new(),
                         has_caveats: false,
                         operations: 1,
+                        leak: None,
                     })
                 }
                 Request::Clear => {
@@ -177,7 +183,7 @@ impl SimulatedTestbed for Containers {
     fn new(nodes: Vec<Node>) -> Self {
         let mut agents: [Agent; NODES] = Default::default();
         for (node, agent) in agents.iter_mut().enumerate() {
-            agent.apply(Matrix::FIRST.row(&nodes, node));
+            agent.apply(Matrix::FIRST.row(&nodes, node).into());
         }
         Self {
             nodes,
@@ -211,7 +217,7 @@ impl SimulatedTestbed for Containers {
     }
 
     fn row(&self, _: &Surroundings, node: NodeIndex) -> Row {
-        self.agents[node].status.row.clone()
+        self.agents[node].status.row().clone()
     }
 
     fn disturb(

@@ -29,7 +29,7 @@ impl SimulatedTestbed for Hosts {
     fn new(nodes: Vec<Node>) -> Self {
         let mut agents: [Agent; NODES] = Default::default();
         for (node, agent) in agents.iter_mut().enumerate() {
-            agent.apply_as_member(node, Matrix::FIRST.row(&nodes, node), &nodes);
+            agent.apply_as_member(node, Matrix::FIRST.row(&nodes, node).into(), &nodes);
         }
         Self {
             nodes,
@@ -67,7 +67,9 @@ impl SimulatedTestbed for Hosts {
     }
 
     fn row(&self, world: &Surroundings, node: NodeIndex) -> Row {
-        without_ended_rules(&self.agents[node].status.row, world)
+        without_ended_rules(&self.agents[node].status.intent, world)
+            .row()
+            .clone()
     }
 
     fn disturb(
@@ -102,7 +104,7 @@ impl SimulatedTestbed for Hosts {
     fn passes_status(&self, world: &Surroundings) -> bool {
         let statuses = self.agents.iter().map(|agent| agent.status.clone());
         let observation = Observation::new(scope(&self.nodes), statuses.enumerate(), world.now());
-        observation.unwrap().differences(true).is_empty()
+        observation.differences(true).is_empty()
     }
 }
 
@@ -190,11 +192,11 @@ impl HeldHosts {
         }
 
         let scope = scope(&self.held_nodes);
-        let observation = Observation::new(scope.clone(), statuses, world.now()).unwrap();
+        let observation = Observation::new(scope.clone(), statuses, world.now());
         let repairs = self.held.repairs(&observation, false, |_| scope.clone());
-        for repair in repairs.unwrap() {
+        for repair in repairs {
             let agent = &mut self.hosts.agents[repair.node];
-            agent.apply_as_member(repair.node, repair.row.clone(), &scope.nodes);
+            agent.apply_as_member(repair.node, repair.intent.clone(), &scope.nodes);
             agent.end_rules(world);
             self.held.on_repaired(&repair);
         }
@@ -209,7 +211,7 @@ impl SimulatedTestbed for HeldHosts {
         let mut held = HeldDelays::default();
         for node in 0..NODES {
             let row = Matrix::FIRST.row(&nodes, node);
-            held.insert(node, row, BackendChoice::Auto, &nodes);
+            held.insert(node, row.into(), BackendChoice::Auto, &nodes);
         }
         Self {
             held_nodes: nodes.clone(),

@@ -74,7 +74,7 @@ impl PathState {
 enum Effect {
     Heal,
     Cut,
-    Reset,
+    Clear,
     Add(u64),
     Set(u64),
 }
@@ -93,7 +93,7 @@ impl Change {
         let effect = match world.below(7) {
             0 => Effect::Heal,
             1 | 2 => Effect::Cut,
-            3 => Effect::Reset,
+            3 => Effect::Clear,
             4 => Effect::Add(3),
             _ => Effect::Set(world.seconds),
         };
@@ -107,8 +107,8 @@ impl Change {
         }
     }
 
-    pub(crate) fn is_heal(&self) -> bool {
-        self.effect == Effect::Heal
+    pub(crate) fn is_removal(&self) -> bool {
+        matches!(self.effect, Effect::Heal | Effect::Clear)
     }
 
     /// Returns the change as a command would record it.
@@ -130,7 +130,7 @@ impl Change {
                 b: None,
                 one_way: true,
             }),
-            Effect::Reset => set(None),
+            Effect::Clear => set(None),
             Effect::Add(millis) => set(Some(format!("+{millis}ms"))),
             Effect::Set(millis) => set(Some(format!("{millis}ms"))),
         };
@@ -144,8 +144,19 @@ impl Change {
         }
     }
 
+    /// Returns `true` if this change takes back the whole of an `earlier` one.
+    fn removes(&self, earlier: &Self) -> bool {
+        let common = earlier.named.iter().filter(|it| self.named.contains(it));
+        self.sender == earlier.sender
+            && match (self.effect, earlier.effect) {
+                (Effect::Clear, Effect::Add(_) | Effect::Set(_)) => common.count() >= 2,
+                (Effect::Cut, Effect::Cut) => self.named == earlier.named,
+                _ => false,
+            }
+    }
+
     fn selects(&self, from: NodeIndex, to: NodeIndex) -> bool {
-        if self.is_heal() {
+        if self.effect == Effect::Heal {
             self.named.contains(&from)
         } else {
             from == self.sender && self.named.contains(&to)
@@ -164,13 +175,14 @@ pub(crate) fn expected(
         millis: matrix.millis,
         is_cut: false,
     };
-    let is_in_force = |change: &&Change| change.until.is_none_or(|end| now < end);
-    for change in changes.iter().filter(is_in_force) {
+    for (index, change) in changes.iter().enumerate() {
+        let is_in_force = change.until.is_none_or(|end| now < end)
+            && !changes[index + 1..].iter().any(|it| it.removes(change));
         match change.effect {
-            _ if !change.selects(from, to) => {}
+            _ if !is_in_force || !change.selects(from, to) => {}
             Effect::Heal => state.is_cut = false,
             Effect::Cut => state.is_cut = true,
-            Effect::Reset => state.millis = matrix.millis,
+            Effect::Clear => {}
             Effect::Add(millis) => state.millis += millis,
             Effect::Set(millis) => state.millis = millis,
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
+use longhaul_agent::intent::NodeIntent;
 use longhaul_core::json::{from_ref, from_str};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_kubernetes::testbeds::{DelayObjects, NodeDelaysStore, PodDelaysStore};
@@ -108,10 +109,10 @@ pub(crate) struct NodeObjects {
 }
 
 impl NodeObjects {
-    fn stored_row(&self, node: NodeIndex) -> Row {
+    fn stored_intent(&self, node: NodeIndex) -> NodeIntent {
         let spec: NodeDelaysSpec = from_ref(&self.server.objects[node]["spec"]).unwrap();
         match spec.task(SystemTime::UNIX_EPOCH).unwrap() {
-            ValidatedSpec::Delay(row, ..) => row,
+            ValidatedSpec::Delay(intent, ..) => intent,
             other => panic!("the object asks for no delays: {other:?}"),
         }
     }
@@ -153,12 +154,14 @@ impl SimulatedTestbed for NodeObjects {
     }
 
     fn latest_change(&self) -> u64 {
-        let rows: Vec<_> = (0..NODES).map(|node| self.stored_row(node)).collect();
-        Rules::newest(&rows).unwrap().version()
+        let versions = (0..NODES).map(|node| self.stored_intent(node).rules().version());
+        versions.max().unwrap()
     }
 
     fn row(&self, world: &Surroundings, node: NodeIndex) -> Row {
-        without_ended_rules(&self.stored_row(node), world)
+        without_ended_rules(&self.stored_intent(node), world)
+            .row()
+            .clone()
     }
 
     /// The objects outlast their agents.

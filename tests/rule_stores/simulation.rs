@@ -3,9 +3,10 @@
 use std::fmt::Arguments;
 use std::time::Duration;
 
+use longhaul_agent::intent::NodeIntent;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_harness::seeds::scaled;
-use longhaul_network::intended::{NameScope, NodeRules, Regions, Rules};
+use longhaul_network::intended::{NameScope, Regions, Rules};
 use longhaul_shaping::{BackendChoice, Row};
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::TestbedIdentity;
@@ -75,20 +76,11 @@ pub(crate) trait SimulatedTestbed {
     }
 }
 
-/// Returns `row` without the rules that have ended, as an agent computes it.
-pub(crate) fn without_ended_rules(row: &Row, world: &Surroundings) -> Row {
-    let is_due = |own: &NodeRules| {
-        own.rules
-            .next_expiry()
-            .is_some_and(|end| end <= world.now())
-    };
-    match NodeRules::read_any(row).unwrap().filter(is_due) {
-        Some(mut own) => {
-            own.rules.expire(world.now(), None);
-            own.on(row)
-        }
-        None => row.clone(),
-    }
+/// Returns `intent` without the rules that have ended, as an agent computes it.
+pub(crate) fn without_ended_rules(intent: &NodeIntent, world: &Surroundings) -> NodeIntent {
+    let mut remaining = intent.node_rules().clone();
+    remaining.list_mut().expire(world.now(), None);
+    intent.with_remaining(remaining)
 }
 
 pub(crate) fn scope(nodes: &[Node]) -> NameScope {
@@ -149,7 +141,7 @@ impl<T: SimulatedTestbed> Simulation<T> {
         }
     }
 
-    /// Returns `true` if `heal` may name only one end of a path. The two ends then disagree, so
+    /// Returns `true` if a removal may name only one end of a path. The two ends then disagree, so
     /// neither can restore the other.
     const fn has_partial_heals(&self) -> bool {
         T::HAS_SUBSETS && (T::IS_HELD || self.seed % 4 == 3)
@@ -176,7 +168,7 @@ impl<T: SimulatedTestbed> Simulation<T> {
             return;
         }
         let mut change = Change::draw(&mut self.world, named);
-        if change.is_heal() && !self.has_partial_heals() {
+        if change.is_removal() && !self.has_partial_heals() {
             change.named = (0..NODES).collect();
         }
 

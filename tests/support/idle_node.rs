@@ -4,6 +4,7 @@
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 
+use longhaul_agent::intent::NodeIntent;
 use longhaul_agent::protocol::{
     ApplyOutcome, InterfaceInfo, NodeStatus, ReplayPhase, ReplayRequest, ReplayResumption,
     ReplayState, Response, RowDiff,
@@ -30,7 +31,7 @@ impl NodeControl for IdleNode {
     fn place(&mut self) -> Result<InterfaceInfo, RequestFailure> {
         Err("nowhere".into())
     }
-    fn apply(&mut self, _: &Row, _: BackendChoice) -> Result<ApplyOutcome, RequestFailure> {
+    fn apply(&mut self, _: NodeIntent, _: BackendChoice) -> Result<ApplyOutcome, RequestFailure> {
         unsupported()
     }
     fn clear(&mut self) -> Result<usize, RequestFailure> {

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use longhaul_agent::intent::NodeIntent;
 use longhaul_console::output;
 use longhaul_core::formats::WithFormat;
 use longhaul_core::message::Message;
@@ -19,7 +20,8 @@ pub(super) fn report_first_changes(
     let scope = testbed.scope();
     let first = timeline.intent(0);
     let rows = (0..scope.nodes.len()).map(|from| first.row(&scope.nodes, from));
-    let changes = testbed.changes_to(&rules.rows(&scope, &rows.collect::<Vec<_>>()))?;
+    let intents = NodeIntent::for_all(rows.collect(), rules, &scope);
+    let changes = testbed.changes_to_network(&NodeIntent::network(&scope, &intents))?;
     output::eprint(changes.notes(is_dry_run));
     if !rules.is_empty() {
         let note = "partitions and manual overrides from `set` still apply on top of the \

@@ -70,9 +70,9 @@ fn node_document(status: &Result<NodeStatus, String>, nodes: &[Node]) -> Value {
         Err(message) => json!({ "error": message }),
         Ok(status) => json!({
             "backend": status.backend,
-            "paths": status.row.paths.iter().map(|path| path_document(path, nodes)).collect::<Vec<_>>(),
-            "downlink": status.row.downlink.as_ref().map(|downlink| downlink.link.to_string()),
-            "exclusions": status.row.exclusions,
+            "paths": status.row().paths.iter().map(|path| path_document(path, nodes)).collect::<Vec<_>>(),
+            "downlink": status.row().downlink.as_ref().map(|downlink| downlink.link.to_string()),
+            "exclusions": status.row().exclusions,
             "differences": status.differences.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "restarts": status.restarts,
             "traffic": status.traffic,

@@ -28,12 +28,14 @@ impl LinkStatus {
         testbed: &ConnectedTestbed,
         statuses: &[Result<NodeStatus, String>],
     ) -> anyhow::Result<Self> {
-        let mut rows = statuses.iter().flatten().map(|status| &status.row);
-        let Some((row, topology)) = rows.find_map(|row| Some((row, row.topology.as_ref()?))) else {
+        let mut intents = statuses.iter().flatten().map(|status| &status.intent);
+        let Some((intent, topology)) =
+            intents.find_map(|it| Some((it, it.row().topology.as_ref()?)))
+        else {
             return Ok(Self::default());
         };
         let shared = testbed.shared_links().filter(|_| topology.is_shared());
-        let applied = row.as_applied().topology.as_ref().unwrap_or(topology);
+        let applied = intent.base().topology.as_ref().unwrap_or(topology);
         Ok(Self {
             topology: Some(Arc::clone(topology)),
             usage: shared

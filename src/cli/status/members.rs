@@ -6,9 +6,9 @@ use std::time::SystemTime;
 use humantime::format_rfc3339_seconds;
 use serde_json::{Value, json};
 
+use longhaul_agent::matrix_owner::MatrixOwner;
 use longhaul_core::message::Message;
 use longhaul_core::topology::NodeName;
-use longhaul_testbed::ownership::MatrixOwner;
 use longhaul_testbed::port::{ConnectedTestbed, NodeListing};
 
 pub(super) struct MemberNotes {

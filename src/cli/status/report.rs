@@ -64,7 +64,10 @@ impl StatusReport {
         set_paths.retain(override_lines::is_visible);
 
         let reachable: Vec<NodeStatus> = statuses.iter().flatten().cloned().collect();
-        let rows: Vec<_> = reachable.iter().map(|status| status.row.clone()).collect();
+        let rows: Vec<_> = reachable
+            .iter()
+            .map(|status| status.row().clone())
+            .collect();
         Ok(Self {
             identity: testbed.identity.clone(),
             set_downlinks: set_downlinks(&nodes, &statuses),
@@ -106,8 +109,8 @@ fn set_downlinks(nodes: &[Node], statuses: &[Result<NodeStatus, String>]) -> Vec
         .iter()
         .zip(statuses)
         .filter_map(|(node, status)| {
-            let row = &status.as_ref().ok()?.row;
-            DownlinkOverride::between(node, row.as_applied(), row)
+            let intent = &status.as_ref().ok()?.intent;
+            DownlinkOverride::between(node, intent.base(), intent.row())
         })
         .collect()
 }
@@ -126,11 +129,11 @@ fn set_paths(
         .iter()
         .enumerate()
         .filter_map(|(from, status)| Some((from, status.as_ref().ok()?)))
-        .flat_map(|(from, status)| match &uncut {
-            Some(rules) => rules
-                .row(scope, from, &status.row)
-                .set_paths(&scope.nodes, from),
-            None => status.row.set_paths(&scope.nodes, from),
+        .flat_map(|(from, status)| {
+            let base = status.intent.base();
+            let uncut = uncut.as_ref().map(|rules| rules.row(scope, from, base));
+            let row = uncut.as_ref().unwrap_or_else(|| status.row());
+            row.set_paths(base, &scope.nodes, from)
         })
         .collect()
 }

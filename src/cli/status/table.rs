@@ -46,7 +46,7 @@ pub(super) fn closing(
     let is_clear = statuses
         .iter()
         .flatten()
-        .all(|status| status.row.paths.is_empty() && status.row.downlink.is_none());
+        .all(|status| status.row().paths.is_empty() && status.row().downlink.is_none());
     let drift = format!("{wrong} of {nodes} differ from the desired state of {testbed}");
     messages.push(Message::verdict(match problem {
         Some(problem) => format!("FAIL: {problem}; {drift}"),
@@ -105,7 +105,7 @@ pub(super) fn table(nodes: &[Node], statuses: &[Result<NodeStatus, String>]) -> 
 }
 
 fn cells(status: &NodeStatus) -> [String; 7] {
-    let delays = status.row.paths.iter().map(|path| path.impairment.delay);
+    let delays = status.row().paths.iter().map(|path| path.impairment.delay);
     let range = match (delays.clone().min(), delays.max()) {
         (Some(min), Some(max)) if min == max => min.to_string(),
         (Some(min), Some(max)) => format!("{min}–{max}"),
@@ -115,7 +115,7 @@ fn cells(status: &NodeStatus) -> [String; 7] {
     let traffic = status.traffic.unwrap_or_default();
     [
         backend.unwrap_or_else(|| "-".to_owned()),
-        status.row.paths.len().to_string(),
+        status.row().paths.len().to_string(),
         range,
         other_impairments(status),
         traffic.packets.to_string(),
@@ -130,7 +130,7 @@ fn cells(status: &NodeStatus) -> [String; 7] {
 
 fn other_impairments(status: &NodeStatus) -> String {
     let impairments = status
-        .row
+        .row()
         .paths
         .iter()
         .map(|path| path.impairment.collapsed());

@@ -19,7 +19,7 @@ pub(crate) const WORDS: &[&str] = &[
     "\"ready\"",
     "\"clear\"",
     "\"status\"",
-    "{\"apply\":{\"row\":{\"paths\":[],\"exclusions\":[]},\"backend\":\"auto\"}}",
+    "{\"apply\":{\"intent\":{\"base\":{\"paths\":[],\"exclusions\":[]}},\"backend\":\"auto\"}}",
     "{\"probe\":{",
     "{\"replay\":{\"steps\":[{\"at\":0,\"change\":{\"whole\":{\"paths\":[]}}}],",
     "\"pace\":{\"length\":null,\"repeat\":{\"times\":1},\"until\":null},\"backend\":\"auto\"}",
@@ -50,12 +50,12 @@ pub(crate) const WORDS: &[&str] = &[
 /// Checks that computing the desired state for an `Apply` request succeeds or fails cleanly, with
 /// both back-ends.
 fn carry_out(request: &Request) {
-    let Request::Apply { row, .. } = request else {
+    let Request::Apply { intent, .. } = request else {
         return;
     };
     for backend in [Backend::Netem, Backend::Userspace] {
         if let Err(error) = desired(
-            row,
+            intent.row(),
             backend,
             &KernelCapabilities::all(),
             &KernelState::default(),

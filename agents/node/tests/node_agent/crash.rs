@@ -168,9 +168,11 @@ fn delays(row: &Value) -> Vec<Value> {
 /// Waits until the most recently applied delays are in effect again, regardless of which process
 /// was killed.
 fn assert_in_place(session: &mut Session, last: Option<&Value>, what: &str) {
-    let wanted = last.map_or_else(Vec::new, |request| delays(&request["apply"]["row"]));
+    let wanted = last.map_or_else(Vec::new, |request| {
+        delays(&request["apply"]["intent"]["base"])
+    });
     eventually(what, || {
         let status = session.status();
-        status["differences"] == json!([]) && delays(&status["row"]) == wanted
+        status["differences"] == json!([]) && delays(&status["intent"]["base"]) == wanted
     });
 }

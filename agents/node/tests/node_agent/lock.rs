@@ -34,7 +34,7 @@ fn lock_blocks_changes_until_released() {
     let during = node.snapshot();
     for request in [
         json!("clear"),
-        json!({"apply": {"row": {"paths": []}, "backend": "auto"}}),
+        json!({"apply": {"intent": {}, "backend": "auto"}}),
         json!("stop_replay"),
     ] {
         let answer = other.ask(&request);

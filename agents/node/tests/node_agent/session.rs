@@ -185,12 +185,12 @@ pub(crate) fn row(delay_ms: u64, paths: u64) -> Value {
             json!({ "prefixes": [prefix], "impairment": { "delay": delay_ms * 1_000_000 } })
         })
         .collect();
-    json!({ "apply": { "row": { "paths": paths }, "backend": "auto" } })
+    json!({ "apply": { "intent": { "base": { "paths": paths } }, "backend": "auto" } })
 }
 
 /// Returns the delayed paths in a node's status.
 pub(crate) fn paths(status: &Value) -> &Vec<Value> {
-    status["row"]["paths"].as_array().unwrap()
+    status["intent"]["base"]["paths"].as_array().unwrap()
 }
 
 /// Sends a signal, ignoring the error if the process has exited.

@@ -6,7 +6,7 @@ use longhaul_harness::skip_without_namespaces;
 use serde_json::json;
 
 use super::node::Node;
-use super::session::{Session, lease, paths};
+use super::session::{Session, lease, paths, row};
 
 #[test]
 fn replacing_keeper_preserves_delays() {
@@ -38,9 +38,11 @@ fn replacing_keeper_preserves_members_and_their_end() {
     skip_without_namespaces!();
     let node = Node::new(false);
     let mut first = Session::start(&node, lease(10000));
-    let settings = json!({ "interfaces": ["eth0"], "membership": "members" });
-    first.ask(&json!({ "configure": settings }));
-    first.apply(30, 2);
+    let mut request = row(30, 2);
+    let membership = json!({ "own": 0, "members": [] });
+    request["apply"]["intent"]["host"] =
+        json!({ "interfaces": ["eth0"], "membership": membership });
+    assert!(first.ask(&request)["applied"].is_object());
     first.ask(&json!({ "detach": { "seconds": 3600 } }));
     let before = first.status();
     assert_eq!(first.end().0, Some(0));
@@ -48,7 +50,7 @@ fn replacing_keeper_preserves_members_and_their_end() {
     let mut second = Session::with_options(&node, &["--lease", "10s", "--renew"]);
     let after = second.status();
 
-    for field in ["/row", "/is_backend_automatic", "/member/settings"] {
+    for field in ["/intent", "/is_backend_automatic", "/member/settings"] {
         assert_eq!(
             after.pointer(field).unwrap(),
             before.pointer(field).unwrap()

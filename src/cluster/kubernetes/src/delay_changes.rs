@@ -43,10 +43,10 @@ pub(crate) fn has_service_rule(object: Value, now: SystemTime) -> bool {
     let spec = UnvalidatedNodeDelays::read(object)
         .ok()
         .and_then(|own| own.spec.ok());
-    let Some(Ok(ValidatedSpec::Delay(row, ..))) = spec.map(|spec| spec.task(now)) else {
+    let Some(Ok(ValidatedSpec::Delay(intent, ..))) = spec.map(|spec| spec.task(now)) else {
         return false;
     };
-    let mut selectors = row.paths.iter().flat_map(|path| &path.selectors);
+    let mut selectors = intent.row().paths.iter().flat_map(|path| &path.selectors);
     selectors.any(|selector| selector.service != ProtocolPorts::All)
 }
 

@@ -58,6 +58,7 @@ mod schema_tests;
 mod serde_units;
 mod service_ports;
 mod spec_parsing;
+mod stored_intent;
 #[cfg(test)]
 mod stored_objects_tests;
 pub mod testbeds;

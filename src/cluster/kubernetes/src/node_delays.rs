@@ -8,9 +8,10 @@ use serde_json::Value;
 
 use super::delay_lifetime::{end, resolved_spec};
 use super::node_latencies::{Condition, KubernetesObject, Metadata};
-use super::node_timeline::{NodeTimeline, row_at};
+use super::node_timeline::{NodeTimeline, intent_at};
 use super::serde_units;
 use super::spec_parsing::{MAX_PATHS, SpecError, parse_spec};
+use longhaul_agent::intent::NodeIntent;
 use longhaul_core::units::{Delay, Probability, Rate, Span};
 use longhaul_rescheduler::cluster::{Node, Toleration};
 use longhaul_shaping::{
@@ -59,10 +60,14 @@ pub struct NodeDelaysSpec {
     /// Packets that are not impaired even if a path matches them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub except: Vec<PacketSelector>,
-    /// Alternative to `paths` and `except`: a row in the format of the session protocol, for
+    /// Alternative to `paths` and `except` in the format of the session protocol, for rules and for
     /// impairments that paths cannot express.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub row: Option<longhaul_shaping::Row>,
+    #[serde(
+        default,
+        with = "crate::stored_intent",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub row: Option<NodeIntent>,
     /// Alternative to `paths` and `row`: delays that change over time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeline: Option<NodeTimeline>,
@@ -185,13 +190,25 @@ pub(crate) fn repels_agents(node: &Node, tolerations: &[Toleration]) -> bool {
 pub enum ValidatedSpec {
     /// Apply these outgoing impairments with the given backend, until the expiry time if there is
     /// one.
-    Delay(longhaul_shaping::Row, BackendChoice, Option<SystemTime>),
+    Delay(NodeIntent, BackendChoice, Option<SystemTime>),
     /// Nothing is delayed: the delays have expired.
     Expired,
     Suspended,
 }
 
 impl NodeDelaysSpec {
+    /// Prefers the readable form of a spec, which cannot hold rules.
+    pub fn from_intent(intent: NodeIntent, receiver: impl Fn(&RowPath) -> Option<String>) -> Self {
+        let spec = Self::from_row(intent.base(), receiver);
+        if spec.row.is_none() && intent.rules().version() == 0 {
+            return spec;
+        }
+        Self {
+            row: Some(intent),
+            ..Self::default()
+        }
+    }
+
     /// Builds the spec for a node's outgoing impairments, `row`. `receiver` names the node that
     /// each path leads to.
     ///
@@ -226,7 +243,7 @@ impl NodeDelaysSpec {
                 spec.paths = paths;
                 spec.except.clone_from(&row.exclusions);
             }
-            _ => spec.row = Some(row.clone()),
+            _ => spec.row = Some(row.clone().into()),
         }
         spec
     }
@@ -234,23 +251,23 @@ impl NodeDelaysSpec {
     /// Validates the spec and returns what the node must do at time `now`.
     pub fn task(&self, now: SystemTime) -> Result<ValidatedSpec, SpecError> {
         let until = end(self.expires.as_deref(), self.permanent)?;
-        let row = match self.replay()? {
-            Some(replay) => row_at(&replay, now)?,
-            None => self.to_row()?,
+        let intent = match self.replay()? {
+            Some(replay) => intent_at(&replay, now),
+            None => self.to_intent()?,
         };
         Ok(match until {
             Some(until) if until <= now => ValidatedSpec::Expired,
             _ if self.suspend => ValidatedSpec::Suspended,
-            until => ValidatedSpec::Delay(row, self.backend, until),
+            until => ValidatedSpec::Delay(intent, self.backend, until),
         })
     }
 
-    fn to_row(&self) -> Result<longhaul_shaping::Row, SpecError> {
-        if let Some(row) = &self.row {
+    fn to_intent(&self) -> Result<NodeIntent, SpecError> {
+        if let Some(intent) = &self.row {
             if !self.paths.is_empty() || !self.except.is_empty() {
                 return Err(SpecError::Forms);
             }
-            return Ok(row.clone());
+            return Ok(intent.clone());
         }
         if self.paths.len() > MAX_PATHS {
             return Err(SpecError::TooMany(self.paths.len()));
@@ -259,11 +276,11 @@ impl NodeDelaysSpec {
             .zip(&self.paths)
             .map(|(number, path)| path.to_row_path(number))
             .collect::<Result<_, _>>()?;
-        Ok(longhaul_shaping::Row {
+        Ok(NodeIntent::from(longhaul_shaping::Row {
             paths,
             exclusions: self.except.clone(),
             ..longhaul_shaping::Row::default()
-        })
+        }))
     }
 }
 
@@ -342,9 +359,9 @@ mod tests {
         ] {
             let task = spec(json!({"expires": end, "paths": [path]})).task(now());
             match task.unwrap() {
-                ValidatedSpec::Delay(row, BackendChoice::Auto, Some(_)) if expected => {
+                ValidatedSpec::Delay(intent, BackendChoice::Auto, Some(_)) if expected => {
                     let delay = Impairment::delay(Delay::from_millis(8));
-                    assert_eq!(row.pings_to([10, 0, 0, 2].into()), delay);
+                    assert_eq!(intent.row().pings_to([10, 0, 0, 2].into()), delay);
                 }
                 task => assert!(
                     !expected && task == ValidatedSpec::Expired,
@@ -429,7 +446,7 @@ mod tests {
             let read = spec(serde_json::to_value(&built).unwrap());
             assert_eq!(
                 read.task(now()).unwrap(),
-                ValidatedSpec::Delay(row, BackendChoice::Auto, None)
+                ValidatedSpec::Delay(row.into(), BackendChoice::Auto, None)
             );
         }
     }

@@ -10,11 +10,12 @@ use crate::delay_lifetime::instant;
 use crate::node_delays::{NodeDelaysSpec, Path, UnvalidatedNodeDelays};
 use crate::serde_units;
 use crate::spec_parsing::SpecError;
+use longhaul_agent::intent::NodeIntent;
 use longhaul_agent::protocol::{ReplayRequest, ReplayResumption, ReplayStep};
 use longhaul_core::units::Span;
 use longhaul_network::intended::NodeRules;
 use longhaul_shaping::timeline::{RepeatCount, ReplaySchedule};
-use longhaul_shaping::{BackendChoice, PacketSelector, Row, RowChange, RowPath, StoredRules};
+use longhaul_shaping::{BackendChoice, PacketSelector, Row, RowChange, RowPath};
 
 /// The difference between two starts that counts as none. Times of creation are whole seconds.
 const MAX_SKEW: Duration = Duration::from_secs(1);
@@ -46,8 +47,12 @@ pub struct NodeTimeline {
     until: Option<Span>,
     steps: Vec<Step>,
     /// The rules of `set` and `partition`, which apply on top of every step.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    rules: Option<Box<StoredRules>>,
+    #[serde(
+        default,
+        deserialize_with = "crate::stored_intent::rules",
+        skip_serializing_if = "NodeRules::is_unset"
+    )]
+    rules: Box<NodeRules>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,19 +125,9 @@ impl NodeDelaysSpec {
         receiver: impl Fn(&RowPath) -> Option<String>,
     ) -> Self {
         let mut except = Vec::new();
-        let mut rules = None;
         let mut steps = Vec::new();
-        for ReplayStep {
-            at,
-            name,
-            mut change,
-        } in request.steps.iter()
-        {
+        for ReplayStep { at, name, change } in request.steps.iter() {
             let is_first = steps.is_empty();
-            if is_first && let RowChange::Whole(row) = &mut change {
-                rules = row.rules.take();
-            }
-
             let plain = Self::from_row(change.row(), &receiver);
             let mut step = Step {
                 at,
@@ -160,7 +155,7 @@ impl NodeDelaysSpec {
                 repeat: request.pace.repeat,
                 until: request.pace.until,
                 steps,
-                rules,
+                rules: request.intent.node_rules().clone().into(),
             }),
             ..Self::default()
         }
@@ -235,10 +230,7 @@ impl NodeTimeline {
                 if step.change.is_some() && !except.is_empty() {
                     return Err(invalid("steps", "`except` needs a first step with `paths`"));
                 }
-                change = RowChange::Whole(Row {
-                    rules: self.rules.clone(),
-                    ..change.on(&Row::default())
-                });
+                change = RowChange::Whole(change.on(&Row::default()));
             }
             Ok(ReplayStep {
                 at: step.at,
@@ -249,6 +241,7 @@ impl NodeTimeline {
         Ok(ReplayRequest {
             name: self.name.clone(),
             steps: steps.collect::<Result<_, _>>()?,
+            intent: NodeIntent::new(Row::default(), NodeRules::clone(&self.rules)).into(),
             pace: ReplaySchedule {
                 length: self.length,
                 repeat: self.repeat,
@@ -259,16 +252,11 @@ impl NodeTimeline {
     }
 }
 
-/// Returns the impairments that a replay has at `now`, with its rules.
-pub(crate) fn row_at(replay: &ReplayResumption, now: SystemTime) -> Result<Row, SpecError> {
+/// Returns the intent that a replay has at `now`.
+pub(crate) fn intent_at(replay: &ReplayResumption, now: SystemTime) -> NodeIntent {
     let order = &replay.order;
     let step = order.row(order.latest(replay.start_realtime_ns, unix_nanos(now)));
-    let rules =
-        NodeRules::read(&order.row(1)).map_err(|error| invalid("rules", &error.to_string()))?;
-    Ok(match rules {
-        Some(rules) => rules.on(&step),
-        None => step,
-    })
+    order.intent.at_step(step)
 }
 
 /// Returns the time from `now` until the next step of a replay, if there is one.
@@ -410,10 +398,10 @@ mod tests {
             (1_000, 40, None),
         ] {
             let now = start + Duration::from_secs(second);
-            let Ok(ValidatedSpec::Delay(row, ..)) = spec.task(now) else {
+            let Ok(ValidatedSpec::Delay(intent, ..)) = spec.task(now) else {
                 panic!("no delays after {second} s");
             };
-            let delay = row.pings_to([10, 0, 0, 2].into()).delay;
+            let delay = intent.row().pings_to([10, 0, 0, 2].into()).delay;
             assert_eq!(delay, Delay::from_millis(delay_ms), "{second} s");
 
             let wait = time_to_next_step(&spec.replay().unwrap().unwrap(), now);
@@ -475,6 +463,7 @@ mod tests {
                 ReplayStep { at: Span::from_nanos(at - length), name: "step".to_owned(), change }
             });
             let order = ReplayRequest {
+                intent: Box::default(),
                 name: "day.csv".to_owned(),
                 steps: steps.collect(),
                 pace: ReplaySchedule { length: Some(Span::from_nanos(at)), repeat: RepeatCount::Forever, until: None },

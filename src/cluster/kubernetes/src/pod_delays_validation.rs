@@ -12,8 +12,9 @@ use crate::kubectl::text;
 use crate::pod_delays::{PodDelaysSpec, RegionDelays, RegionPath, node};
 use crate::region_pod::{RegionPod, region_of};
 use crate::spec_parsing::{SpecError, parse_spec};
+use longhaul_agent::intent::NodeIntent;
 use longhaul_network::intended::{Expiry, LookupNode, NameScope, Rules};
-use longhaul_shaping::{BackendChoice, Impairment, NetworkImpairments, PathImpairments, Row};
+use longhaul_shaping::{BackendChoice, Impairment, NetworkImpairments, PathImpairments};
 
 /// Label with which a namespace allows `PodDelays` objects in other namespaces to delay its pods.
 pub(crate) const ALLOW_DELAYS: &str = "longhaul.dev/allow-delays";
@@ -99,7 +100,7 @@ impl ValidatedPodDelays {
                 Err(cause) => Err(SpecError::Path { to: path.to, cause }),
             })
             .collect::<Result<_, _>>()?;
-        let rules = longhaul_core::json::from_str(extras.rules.as_deref().unwrap_or("{}"));
+        let rules = Rules::from_stored(extras.rules.as_deref().unwrap_or("{}"));
         let rules = rules.map_err(|error| SpecError::Field {
             field: "spec.rules".to_owned(),
             cause: error.to_string(),
@@ -156,14 +157,14 @@ impl ValidatedPodDelays {
         scope
     }
 
-    /// Returns the rows of the pods for which `is_wanted` holds, with the rules and Services.
+    /// Returns the intents of the pods for which `is_wanted` holds, with the rules and Services.
     #[cfg_attr(not(feature = "cluster"), allow(dead_code))] // Only the agents compute rows.
-    pub(crate) fn rows(
+    pub(crate) fn intents(
         &self,
         pods: &[RegionPod],
         services: &[ClusterIpService],
         is_wanted: impl Fn(&RegionPod) -> bool,
-    ) -> Vec<(RegionPod, Row)> {
+    ) -> Vec<(RegionPod, NodeIntent)> {
         let scope = self.scope(pods);
         let mut base = self.network(pods);
         let mut ruled =
@@ -173,17 +174,15 @@ impl ValidatedPodDelays {
         }
         let rejections = self.rules.untimed_rejections();
         let wanted = pods.iter().enumerate().filter(|(_, pod)| is_wanted(pod));
-        let rows = wanted.map(|(from, pod)| {
-            let mut row = base.row(&scope.nodes, from);
+        let intents = wanted.map(|(from, pod)| {
+            let base = base.row(&scope.nodes, from);
+            let mut intent = NodeIntent::new(base, rejections.for_node(&scope, from));
             if let Some(ruled) = &ruled {
-                row = ruled
-                    .row(&scope.nodes, from)
-                    .remembering(&row, &scope.nodes);
+                intent.set_row(ruled.row(&scope.nodes, from));
             }
-            rejections.store_in(&mut row, &scope, from);
-            (pod.clone(), row)
+            (pod.clone(), intent)
         });
-        rows.collect()
+        intents.collect()
     }
 
     /// Returns the impairments of all paths between `pods`, with overrides but without rules.

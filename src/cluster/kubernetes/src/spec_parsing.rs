@@ -85,6 +85,17 @@ pub(crate) fn parse_spec<T: DeserializeOwned>(spec: &Value) -> Result<T, SpecErr
     }
 }
 
+/// Like [`parse_spec`], for the content of a field while the spec around it is parsed.
+pub(crate) fn parse_field<T: DeserializeOwned, E: serde::de::Error>(value: &Value) -> Result<T, E> {
+    parse_spec(value).map_err(|error| {
+        let text = error.to_string();
+        E::custom(
+            text.trim_start_matches("spec")
+                .trim_start_matches(['.', ':', ' ']),
+        )
+    })
+}
+
 fn field(path: &str) -> String {
     if path == "." {
         "spec".to_owned()
@@ -136,7 +147,7 @@ mod tests {
         /permanent | "yes" | spec.permanent | for example, write permanent: true
         | {"permanent": true, "path": []} | spec.path | unknown field `path`
         | {"permanent": true, "backend": "ebpf"} | spec.backend | `netem`
-        | {"row": {"paths": [], "exclusion": []}} | spec.row.exclusion | correct its name
+        | {"row": {"paths": [], "exclusion": []}} | spec.row | exclusion: unknown field; remove it, or correct its name
         | "none" | spec | for example, write spec: {permanent: true
         | null | spec | for example, write spec: {permanent: true"#;
 

@@ -15,8 +15,9 @@ use crate::spec_parsing::parse_spec;
 use crate::{
     NodeDelaysSpec, NodeState, PodDelaysSpec, UnvalidatedNodeDelays, ValidatedSpec, instant,
 };
+use longhaul_agent::intent::NodeIntent;
 use longhaul_network::intended::Rules;
-use longhaul_shaping::{Impairment, Row};
+use longhaul_shaping::Impairment;
 
 const NODE_FILES: [&str; 3] = [
     "nodedelays-rules",
@@ -34,8 +35,8 @@ fn spec(object: Value) -> NodeDelaysSpec {
     UnvalidatedNodeDelays::read(object).unwrap().spec.unwrap()
 }
 
-/// Returns the row of each node, some `minutes` after its object was created.
-fn node_rows(file: &str, minutes: u64) -> Vec<Row> {
+/// Returns the intent of each node, some `minutes` after its object was created.
+fn node_intents(file: &str, minutes: u64) -> Vec<NodeIntent> {
     let rows = objects(file).into_iter().map(|object| {
         let created = instant(object["metadata"]["creationTimestamp"].as_str().unwrap());
         let now = created.unwrap() + Duration::from_mins(minutes);
@@ -51,13 +52,13 @@ fn node_rows(file: &str, minutes: u64) -> Vec<Row> {
     rows.collect()
 }
 
-fn path(row: &Row, to: u8) -> Impairment {
-    row.pings_to([10, 77, 0, 10 + to].into())
+fn path(intent: &NodeIntent, to: u8) -> Impairment {
+    intent.row().pings_to([10, 77, 0, 10 + to].into())
 }
 
 /// Checks the paths that have `keepOrder`, `perPacket: false` and `perPacket: true`. A rule adds
 /// 40 ms to the first.
-fn assert_impairments(rows: &[Row], delay_to_third: &str) {
+fn assert_impairments(rows: &[NodeIntent], delay_to_third: &str) {
     let ordered = path(&rows[0], 2);
     assert_eq!(ordered.to_string(), "50ms jitter 2ms uniform in order");
     assert!(ordered.keep_order && ordered.reorder.is_none());
@@ -75,7 +76,7 @@ fn assert_impairments(rows: &[Row], delay_to_third: &str) {
     assert_eq!(path(&rows[2], 1).to_string(), "40ms");
 }
 
-fn assert_partition(rows: &[Row]) {
+fn assert_partition(rows: &[NodeIntent]) {
     for cut in [path(&rows[1], 3), path(&rows[2], 2)] {
         assert!(cut.to_string().contains("loss 100%"), "{cut}");
     }
@@ -83,16 +84,16 @@ fn assert_partition(rows: &[Row]) {
 
 #[test]
 fn node_rules_open() {
-    let rows = node_rows("nodedelays-rules", 1);
+    let rows = node_intents("nodedelays-rules", 1);
     assert_impairments(&rows, "40ms");
     assert_partition(&rows);
-    assert_eq!(rows[0].exclusions.len(), 14);
+    assert_eq!(rows[0].row().exclusions.len(), 14);
 
-    let beneath = path(rows[0].as_applied(), 2);
+    let beneath = path(&rows[0].base().clone().into(), 2);
     assert_eq!(beneath.to_string(), "10ms jitter 2ms uniform in order");
-    assert_eq!(path(rows[1].as_applied(), 3).to_string(), "45ms");
+    assert_eq!(path(&rows[1].base().clone().into(), 3).to_string(), "45ms");
 
-    let rules = json!(Rules::newest(&rows).unwrap());
+    let rules = json!(Rules::newest(rows.iter().map(NodeIntent::rules)));
     let stored = &objects("nodedelays-rules")[0]["spec"]["row"]["rules"]["json"];
     assert_eq!(rules, stored.as_str().unwrap().parse::<Value>().unwrap());
 }
@@ -100,13 +101,16 @@ fn node_rules_open() {
 #[test]
 fn timeline_with_a_rule_opens() {
     for (minutes, delay_to_third) in [(1, "40ms"), (11, "60ms"), (21, "40ms")] {
-        assert_impairments(&node_rows("nodedelays-timeline", minutes), delay_to_third);
+        assert_impairments(
+            &node_intents("nodedelays-timeline", minutes),
+            delay_to_third,
+        );
     }
 }
 
 #[test]
 fn delivery_trace_opens() {
-    let rows = node_rows("nodedelays-trace", 1);
+    let rows = node_intents("nodedelays-trace", 1);
     let traced = path(&rows[1], 3);
     assert_eq!(traced.delay.to_string(), "45ms");
     assert_eq!(traced.rate, "3mbit".parse().ok());
@@ -128,8 +132,8 @@ fn pod_rules_open() {
         pod.addresses = vec![[10, 77, 0, host].into()];
         pod
     });
-    let rows = task.rows(&pods, &[], |_| true).into_iter();
-    let rows: Vec<Row> = rows.map(|(_, row)| row).collect();
+    let rows = task.intents(&pods, &[], |_| true).into_iter();
+    let rows: Vec<NodeIntent> = rows.map(|(_, row)| row).collect();
     assert_impairments(&rows, "40ms");
     assert_partition(&rows);
 }

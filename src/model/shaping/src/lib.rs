@@ -102,7 +102,6 @@ pub use queue::{
 pub use route::{Hop, Route, in_series};
 pub use row::{
     AgentLocalSettings, NetworkImpairments, PathImpairments, PathOverride, Row, RowPath,
-    StoredRules,
 };
 pub use row_change::RowChange;
 pub use topology::{NodeAttachment, RouteFinder, Topology};

@@ -1,5 +1,4 @@
-//! Reads and edits single paths of a [`Row`], keeping the originally applied row so that edits can
-//! be undone.
+//! Reads and edits single paths of a [`Row`].
 
 use std::sync::Arc;
 
@@ -40,10 +39,8 @@ impl Row {
             // path's.
             let is_new_service = *service != ProtocolPorts::All
                 && self
-                    .as_applied()
                     .paths
                     .iter()
-                    .chain(&self.paths)
                     .all(|path| service_to(path, node) != Some(*service));
             let mut impairment =
                 if impairment.stream == 0 || !impairment.has_memory() || is_new_service {
@@ -174,23 +171,6 @@ impl Row {
         self.topology
             .as_ref()
             .filter(|topology| topology.is_shared())
-    }
-
-    /// Returns the originally applied row, without later manual changes.
-    pub fn as_applied(&self) -> &Self {
-        self.applied.as_deref().unwrap_or(self)
-    }
-
-    /// Records `applied` as the original row, unless this row is equivalent to it.
-    #[must_use]
-    pub fn remembering(mut self, applied: &Self, nodes: &[Node]) -> Self {
-        let is_same = self.downlink == applied.downlink
-            && self.topology == applied.topology
-            && nodes
-                .iter()
-                .all(|node| self.to_node(node) == applied.to_node(node));
-        self.applied = (!is_same).then(|| Box::new(applied.clone()));
-        self
     }
 }
 

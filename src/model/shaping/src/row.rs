@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::PortSide;
 use super::stream_ids::{self, with_own_stream};
 use super::{
-    AccessLink, CustomQuantileTable, Downlink, Impairment, IncomingPath, PacketSelector, Protocol,
-    ProtocolPorts, Topology,
+    AccessLink, Downlink, Impairment, IncomingPath, PacketSelector, Protocol, ProtocolPorts,
+    Topology,
 };
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::Delay;
@@ -19,10 +19,8 @@ use longhaul_matrix::{DelayMatrix, MatrixError};
 mod address_update;
 mod overrides;
 mod serialized;
-mod stored_rules;
 
 pub use overrides::PathOverride;
-pub use stored_rules::StoredRules;
 
 /// One path of a row: the packets that it selects and their impairment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,10 +44,6 @@ pub struct Row {
     pub incoming: Option<Box<IncomingPath>>,
     /// The node's ingress link.
     pub downlink: Option<Downlink>,
-    /// The originally applied row, if paths have been changed manually since.
-    pub applied: Option<Box<Self>>,
-    /// The rules of `set` and `partition` that turn the applied row into this one.
-    pub rules: Option<Box<StoredRules>>,
     /// The network's seed, for paths that get random effects later.
     pub seed: Option<u64>,
     /// All links of the network, from which the routes of the paths were computed.
@@ -81,16 +75,7 @@ impl RowPath {
     }
 }
 
-fn own_tables(paths: &[RowPath]) -> impl Iterator<Item = &CustomQuantileTable> {
-    paths.iter().filter_map(|path| path.impairment.own_table())
-}
-
 impl Row {
-    /// Returns the custom distributions that the row refers to.
-    pub fn own_tables(&self) -> impl Iterator<Item = &CustomQuantileTable> {
-        own_tables(&self.paths).chain(own_tables(&self.as_applied().paths))
-    }
-
     /// Builds the row of node `from` from `matrix`. `nodes` must be in the matrix's order.
     pub fn from_matrix(matrix: &DelayMatrix, nodes: &[Node], from: NodeIndex) -> Self {
         Self::from_paths(nodes, from, |to| Impairment::delay(matrix.delay(from, to)))
@@ -452,7 +437,6 @@ mod tests {
         (now[1].ipv4, now[2].ipv4) = (before[2].ipv4, before[1].ipv4);
         now[2].ipv6 = None;
         let row = Row {
-            rules: None,
             topology: None,
             seed: None,
             local: crate::AgentLocalSettings::default(),
@@ -463,10 +447,8 @@ mod tests {
             exclusions: selectors(&["10.0.0.2 tcp:22", "10.9.0.0/16"]),
             incoming: None,
             downlink: None,
-            applied: Some(Box::new(Row::from_iter([delayed_path(&["fd00::3"], 9)]))),
         };
         let expected = Row {
-            rules: None,
             topology: None,
             seed: None,
             local: crate::AgentLocalSettings::default(),
@@ -477,7 +459,6 @@ mod tests {
             exclusions: selectors(&["10.0.0.3 tcp:22", "10.9.0.0/16"]),
             incoming: None,
             downlink: None,
-            applied: Some(Box::default()),
         };
         assert_eq!(row.readdressed(&before, &now), expected);
         assert_eq!(row.readdressed(&before, &before), row);

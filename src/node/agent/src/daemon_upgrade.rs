@@ -81,7 +81,7 @@ pub(super) fn renew(config: &DaemonConfig, host: &mut dyn HostKernel) -> Result<
 
     host.probe_early();
     let settings = state.settings().cloned().unwrap_or_default();
-    let interim = InterimProcess::start(host, &state.row, &settings)?;
+    let interim = InterimProcess::start(host, state.intent.row(), &settings)?;
     let replaced = drain(&mut old, &state, interim.longest).and_then(|()| {
         end(config)?;
         restore(config, host, &state, backend, ends_at).map_err(|why| UpgradeError::Reapply {
@@ -118,11 +118,9 @@ fn restore(
     ends_at: Instant,
 ) -> Result<(), UpgradeError> {
     let mut new = BlockingSession::join(config, host)?;
-    if let Some(settings) = state.settings() {
-        new.ask(Request::Configure(Box::new(settings.clone())))?;
-    }
-    let row = state.row.clone();
-    new.ask(Request::Apply { row, backend })?;
+    let mut intent = state.intent.clone();
+    intent.host = state.settings().cloned().map(Box::new);
+    new.ask(Request::Apply { intent, backend })?;
     let seconds = ends_at.saturating_duration_since(Instant::now()).as_secs();
     new.ask(Request::Detach {
         seconds,

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::membership::Membership;
 use longhaul_shaping::PacketSelector;
 
 /// The interface name that means those of [`HostSettings::interfaces`]. No real name has a colon.
@@ -67,7 +68,7 @@ pub struct HostRoute {
     pub alternative_gateways: BTreeSet<IpAddr>,
 }
 
-/// The settings of a host, which take effect with its next row.
+/// The settings of a host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HostSettings {
@@ -82,8 +83,9 @@ pub struct HostSettings {
     pub link_local: BTreeMap<IpAddr, IpAddr>,
     /// The lead of the host's clock over the one that the ends of new rules refer to.
     pub clock_lead_ms: i64,
-    /// The testbed's members, in the encoding of `longhaul_testbed`; `None` in a dry run.
-    pub membership: Option<String>,
+    /// The testbed's members and owner; `None` in a dry run. With them, the host's temporary rules
+    /// outlast its leases, and the time of a detach request counts from that request.
+    pub membership: Option<Membership>,
     /// True if the interfaces and connections of earlier commands remain.
     pub is_addition: bool,
 }

@@ -78,8 +78,6 @@ impl LabLink {
             exclusions: row.exclusions.clone(),
             incoming: None,
             downlink: row.downlink.clone(),
-            applied: None,
-            rules: None,
             seed: row.seed,
             topology: row.topology.clone(),
             local: row.local.clone(),

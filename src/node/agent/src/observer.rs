@@ -11,6 +11,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 
 use crate::difference::Difference;
+use crate::intent::NodeIntent;
 use crate::interface_lock::{HeldLock, SocketPeer};
 use crate::kernel_node::find_place;
 use crate::prober::interrupt;
@@ -91,7 +92,7 @@ impl NodeControl for Observer {
         Ok(status)
     }
 
-    fn apply(&mut self, _: &Row, _: BackendChoice) -> Result<ApplyOutcome, RequestFailure> {
+    fn apply(&mut self, _: NodeIntent, _: BackendChoice) -> Result<ApplyOutcome, RequestFailure> {
         self.refuse()
     }
 

@@ -7,7 +7,7 @@ use longhaul_core::program::version;
 /// The protocol of sessions, labs, Compose holders and the launchers of trials.
 ///
 /// Raise it with every change to their messages, or to the effect of one.
-pub const PROTOCOL: u32 = 13;
+pub const PROTOCOL: u32 = 14;
 
 /// The version information that a peer reports about itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,28 +1,35 @@
 //! The state of a running keeper that is to be replaced. Performs no I/O.
 //!
-//! This is the only code that talks to a keeper of another protocol. It relies on what protocol 12
-//! (release 0.8.0) shares with the present one: `reserve`, `status` as far as it is read here, and
-//! the request of [`PredecessorState::idle_request`].
+//! This is the only code that talks to a keeper of another protocol. It relies on `reserve`, and on
+//! `status` and `apply` in their present form or that of release 0.8.0.
 
+use std::net::IpAddr;
+
+use ipnet::IpNet;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::host_protocol::{HostSettings, MemberStatus};
-use crate::protocol::ReplayPhase;
-use longhaul_shaping::{Backend, BackendChoice, Row};
+use crate::intent::NodeIntent;
+use crate::protocol::{ReplayPhase, Request};
+use crate::stored_row;
+use longhaul_core::json::{from_ref, from_str};
+use longhaul_core::units::Delay;
+use longhaul_shaping::{Backend, BackendChoice, Impairment, Row, RowPath};
 
 /// The part of a keeper's status that its successor needs.
 #[derive(Debug, Deserialize)]
 pub struct PredecessorState {
-    pub row: Row,
+    #[serde(default)]
+    pub intent: NodeIntent,
     pub member: Option<MemberStatus>,
     backend: Option<Backend>,
     #[serde(default)]
     is_backend_automatic: bool,
     replay: Option<Replay>,
-    /// The rules as the keeper has written them.
+    /// The rules as a keeper of 0.8.0 has written them.
     #[serde(skip)]
-    written_rules: Value,
+    written_rules: Option<Value>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -33,10 +40,20 @@ struct Replay {
 impl PredecessorState {
     /// Reads the response to `status`.
     pub fn read(response: &Value) -> serde_json::Result<Self> {
-        let status = &response["status"];
+        let mut status = response["status"].clone();
+        let Some(row) = status.get("row").cloned() else {
+            return from_ref(&status);
+        };
+
+        if let Some(members) = status.pointer_mut("/member/settings/membership")
+            && let Some(text) = members.as_str()
+        {
+            *members = from_str(text)?;
+        }
         Ok(Self {
-            written_rules: status["row"]["rules"].clone(),
-            ..longhaul_core::json::from_ref(status)?
+            intent: stored_row::read_intent(&row)?,
+            written_rules: Some(row["rules"].clone()),
+            ..from_ref(&status)?
         })
     }
 
@@ -62,12 +79,21 @@ impl PredecessorState {
     ///
     /// An empty row would end the delay line, which then sends its queued packets at once.
     pub(crate) fn idle_request(&self) -> Value {
-        let mut rules = self.written_rules.clone();
+        let idle = Row::from_iter([RowPath::to(
+            &[IpNet::from(IpAddr::from([0; 4]))],
+            Impairment::delay(Delay::from_millis(1)),
+        )]);
+        let backend = self.backend().unwrap_or_default();
+        let Some(mut rules) = self.written_rules.clone() else {
+            let mut intent = NodeIntent::new(idle.clone(), self.intent.node_rules().clone());
+            intent.set_row(idle);
+            return json!(Request::Apply { intent, backend });
+        };
+
         if let Some(rules) = rules.as_object_mut() {
             // With a scope, the rules would be laid over the last step of a replay.
             rules.remove("scope");
         }
-        let path = json!({ "selectors": ["0.0.0.0/32"], "impairment": { "delay": 1_000_000 } });
-        json!({ "apply": { "row": { "paths": [path], "rules": rules }, "backend": self.backend() } })
+        json!({ "apply": { "row": { "paths": idle.paths, "rules": rules }, "backend": backend } })
     }
 }

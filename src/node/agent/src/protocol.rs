@@ -14,7 +14,9 @@ use serde::{Deserialize, Serialize};
 use super::difference::Difference;
 use super::replay_steps::ReplaySteps;
 use super::request_failure::RequestFailure;
-use crate::host_protocol::{HostSettings, MemberStatus, Survey, SurveyRequest};
+use crate::host_protocol::{MemberStatus, Survey, SurveyRequest};
+use crate::intent::NodeIntent;
+use crate::membership::Membership;
 use longhaul_core::log::{LogLine, Verbosity};
 use longhaul_core::units::Span;
 use longhaul_measure::{
@@ -104,7 +106,7 @@ pub enum Request {
     Ready,
     /// Replace the node's current impairments with the given ones.
     Apply {
-        row: Row,
+        intent: NodeIntent,
         backend: BackendChoice,
     },
     /// Remove all longhaul state from the node.
@@ -129,7 +131,7 @@ pub enum Request {
     SendLarge(LargePacketRequest),
     /// List the changes that applying the given impairments would make, without making them.
     Compare {
-        row: Row,
+        intent: NodeIntent,
         backend: BackendChoice,
     },
     /// Validate this timeline and store it for [`Request::BeginReplay`]. Any earlier replay is
@@ -171,12 +173,20 @@ pub enum Request {
     HandOver,
     /// Look up interfaces, names and routes. Other requests are answered meanwhile.
     Survey(SurveyRequest),
-    /// Make the node a member of a testbed of hosts. Its temporary rules then outlast its leases,
-    /// and the time of [`Request::Detach`] counts from that request.
-    Configure(Box<HostSettings>),
     /// Remove all but the temporary rules. Sent by the agent's daemon, and answered with
     /// [`Response::HandedOver`] for what remains.
     EndNetwork,
+}
+
+impl Request {
+    /// Returns the intent that the request applies, or compares with the node's.
+    pub fn intent_mut(&mut self) -> Option<&mut NodeIntent> {
+        match self {
+            Self::Apply { intent, .. } | Self::Compare { intent, .. } => Some(intent),
+            Self::Replay(order) => Some(&mut order.intent),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -239,7 +249,6 @@ pub enum Response {
         seconds: Option<u64>,
     },
     Surveyed(Box<Survey>),
-    Configured,
     /// The response to any request that has failed.
     Failed(RequestFailure),
 }
@@ -264,6 +273,9 @@ pub struct ApplyOutcome {
     pub has_caveats: bool,
     /// Number of writes to the kernel or the delay line; 0 if nothing had to change.
     pub operations: usize,
+    /// The packets that still cross a partition, and why.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leak: Option<String>,
 }
 
 /// The desired and actual state of a node.
@@ -274,7 +286,7 @@ pub struct NodeStatus {
     /// True if the agent chose the backend, and may therefore change it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_backend_automatic: bool,
-    pub row: Row,
+    pub intent: NodeIntent,
     /// Empty if the node is in its desired state.
     pub differences: Vec<Difference>,
     /// The backend's packet counters; `None` when nothing is applied.
@@ -295,6 +307,19 @@ pub struct NodeStatus {
     /// The effects of the rejections in force, and of the most recent ones that have ended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rejections: Vec<RejectionTally>,
+}
+
+impl NodeStatus {
+    /// Returns the impairments in force.
+    pub fn row(&self) -> &Row {
+        self.intent.row()
+    }
+
+    /// Returns the members that a host knows, with the owner of its matrix.
+    pub fn membership(&self) -> Option<&Membership> {
+        let membership = self.member.as_ref()?.settings.membership.as_ref()?;
+        (membership.own < membership.members.len()).then_some(membership)
+    }
 }
 
 /// The connections that a rejection has affected on one node.
@@ -385,6 +410,9 @@ pub struct ReplayRequest {
     pub name: String,
     /// The steps of one pass through the timeline, in chronological order.
     pub steps: ReplaySteps,
+    /// The rest of the node's intent, whose base these steps are.
+    #[serde(default)]
+    pub intent: Box<NodeIntent>,
     pub pace: ReplaySchedule,
     pub backend: BackendChoice,
 }

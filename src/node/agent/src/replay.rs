@@ -18,7 +18,6 @@ use super::protocol::{ReplayPhase, ReplayProgress, ReplayRequest, ReplayResumpti
 use super::request_failure::RequestFailure;
 use longhaul_core::sync::lock;
 use longhaul_core::units::{Span, nanos};
-use longhaul_network::intended::{NodeRules, RuleError};
 use longhaul_shaping::Row;
 use longhaul_shaping::timeline::{ReplayGap, StepSwitch, SwitchRecord};
 
@@ -102,13 +101,6 @@ struct ReplayLog {
 }
 
 impl ReplayRequest {
-    /// Returns the rules that apply on top of every step. The first step carries them.
-    pub(crate) fn rules(&self) -> Result<Option<NodeRules>, RuleError> {
-        self.steps
-            .first()
-            .map_or(Ok(None), |step| NodeRules::read(step.change.row()))
-    }
-
     /// Returns the number of the last switch that is due at `now_ns` in a replay that started at
     /// `start_ns`, or 0 before the first.
     pub fn latest(&self, start_ns: u64, now_ns: u64) -> u64 {
@@ -504,6 +496,7 @@ mod tests {
         ReplayRequest {
             name: "day".to_owned(),
             steps: steps.collect(),
+            intent: Box::default(),
             pace: schedule,
             backend: BackendChoice::Auto,
         }

@@ -61,13 +61,6 @@ impl ReplaySteps {
         (0..self.len()).map(move |index| self.unpack(index))
     }
 
-    /// Replaces the rules of the first step, which apply to all.
-    pub(crate) fn set_rules(&mut self, rules: Option<Box<longhaul_shaping::StoredRules>>) {
-        if let Some((_, RowChange::Whole(first))) = self.rests.first_mut() {
-            first.rules = rules;
-        }
-    }
-
     /// Returns the time of each step within a pass.
     pub fn instants(&self) -> Vec<Span> {
         self.steps.iter().map(|step| step.at).collect()
@@ -227,6 +220,7 @@ mod tests {
         let request = Request::Replay(ReplayRequest {
             name: "day".to_owned(),
             steps: (0..5).map(step).collect(),
+            intent: Box::default(),
             pace: ReplaySchedule::default(),
             backend: BackendChoice::Auto,
         });

@@ -16,6 +16,7 @@ use super::protocol::{
 use super::replay::now_ns;
 use super::request_failure::RequestFailure;
 use crate::host_protocol::HostSettings;
+use crate::intent::NodeIntent;
 use longhaul_core::log::{OrLog, capture};
 use longhaul_core::remedy;
 use longhaul_core::sanitize::excerpt;
@@ -27,8 +28,12 @@ use longhaul_shaping::{BackendChoice, KernelCapabilities, Row};
 pub trait NodeControl {
     fn abilities(&mut self) -> KernelCapabilities;
     fn place(&mut self) -> Result<InterfaceInfo, RequestFailure>;
-    /// Replaces the node's current impairments with `row`.
-    fn apply(&mut self, row: &Row, backend: BackendChoice) -> Result<ApplyOutcome, RequestFailure>;
+    /// Replaces the node's current impairments with those of `intent`.
+    fn apply(
+        &mut self,
+        intent: NodeIntent,
+        backend: BackendChoice,
+    ) -> Result<ApplyOutcome, RequestFailure>;
     /// Removes all delays from the node, and returns the number of kernel operations performed.
     fn clear(&mut self) -> Result<usize, RequestFailure>;
     /// Clears the node at the end of the session.
@@ -48,9 +53,8 @@ pub trait NodeControl {
     /// Resumes a replay that another agent started.
     fn take_up(&mut self, taken: ReplayResumption) -> Result<ReplayState, RequestFailure>;
 
-    fn configure(&mut self, _settings: HostSettings) -> Result<(), RequestFailure> {
-        Err("this agent keeps no settings".into())
-    }
+    /// Takes the settings of a host, for the intent that follows.
+    fn configure(&mut self, _settings: HostSettings) {}
 
     /// Returns the reason why the node can only measure round trips, if that is so.
     fn missing_privileges(&self) -> Option<&str> {
@@ -413,11 +417,14 @@ fn hello(node: &mut dyn NodeControl) -> Result<Response, RequestFailure> {
     })
 }
 
-fn answer(request: Request, node: &mut dyn NodeControl) -> Result<Response, RequestFailure> {
+fn answer(mut request: Request, node: &mut dyn NodeControl) -> Result<Response, RequestFailure> {
+    if let Some(settings) = request.intent_mut().and_then(|intent| intent.host.take()) {
+        node.configure(*settings);
+    }
     match request {
         Request::Hello => hello(node),
-        Request::Compare { row, backend } => node
-            .compare(&row, backend)
+        Request::Compare { intent, backend } => node
+            .compare(intent.row(), backend)
             .map(|found| Response::Compared(Box::new(found))),
         Request::Replay(order) => node.replay(order),
         Request::BeginReplay { start_realtime_ns } => node
@@ -429,14 +436,13 @@ fn answer(request: Request, node: &mut dyn NodeControl) -> Result<Response, Requ
             Ok(Response::Switched(node.switches(0)))
         }
         Request::TakeUp(taken) => node.take_up(*taken).map(Response::Switched),
-        Request::Apply { row, backend } => node.apply(&row, backend).map(Response::Applied),
+        Request::Apply { intent, backend } => node.apply(intent, backend).map(Response::Applied),
         Request::Clear => node
             .clear()
             .map(|operations| Response::Cleared { operations }),
         Request::Status => node
             .status()
             .map(|status| Response::Status(Box::new(status))),
-        Request::Configure(settings) => node.configure(*settings).map(|()| Response::Configured),
         Request::EndNetwork => node.end_network(),
         // These are handled by `answer_all`.
         Request::Survey(_)
@@ -581,7 +587,7 @@ mod tests {
             impairment: Impairment::delay(Delay::from_millis(u64::from(n) % 60)),
         });
         let apply = Request::Apply {
-            row: paths.collect(),
+            intent: paths.collect::<Row>().into(),
             backend: BackendChoice::Auto,
         };
         let mut long = Vec::new();

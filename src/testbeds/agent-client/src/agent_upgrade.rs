@@ -1,4 +1,4 @@
-//! Starts sessions, and upgrades the agents that speak another protocol.
+//! Starts sessions, and installs the agents that are missing or speak another protocol.
 
 use std::process::Command;
 use std::sync::mpsc::Sender;
@@ -21,7 +21,7 @@ use longhaul_testbed::{ErrorKind, TestbedError};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Push {
     Never,
-    /// Upgrades the agents that speak another protocol.
+    /// Installs the agents that are missing or speak another protocol.
     IfNeeded,
     /// Like `IfNeeded`, but first copies the program to each host that lacks its version.
     Always,
@@ -43,6 +43,13 @@ impl Push {
     pub const fn copies_first(self) -> bool {
         matches!(self, Self::Always | Self::CopyOnly)
     }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Installation {
+    First,
+    /// The new agent takes over from the host's keeper.
+    Upgrade,
 }
 
 /// Starts sessions with agents.
@@ -107,13 +114,25 @@ impl SessionStarter {
 }
 
 impl HostTestbed {
-    /// Returns `true` if this command may replace the agents that speak another protocol.
+    /// Returns `true` if this command may install and replace agents.
     pub(super) fn may_upgrade(&self) -> bool {
         matches!(self.starter.push, Push::IfNeeded | Push::Always)
     }
 
-    /// Gives these hosts an agent of this version, which takes over from their keepers.
-    pub(super) fn upgrade(&mut self, nodes: &[NodeIndex]) -> Result<(), TestbedError> {
+    pub(super) fn lacks_agent(&self, node: NodeIndex) -> bool {
+        self.is_ssh_host(node)
+            && matches!(&self.connections[node], HostConnection::Lost(loss) if loss.kind == LossKind::NoAgent)
+    }
+
+    /// Gives these hosts an agent of this version.
+    pub(super) fn install(
+        &mut self,
+        nodes: &[NodeIndex],
+        kind: Installation,
+    ) -> Result<(), TestbedError> {
+        if nodes.is_empty() {
+            return Ok(());
+        }
         self.end_sessions(nodes);
         let starter = &self.starter;
         let hosts = nodes.iter().map(|node| &starter.inventory.hosts[*node]);
@@ -122,13 +141,15 @@ impl HostTestbed {
         let mut ready = Vec::new();
         for (&node, copy) in nodes.iter().zip(copies) {
             // A session that has not ended in time must not do so during its successor's login.
-            self.lose(node, "the session was closed to upgrade the agent");
+            self.lose(node, "the session was closed to install the agent");
             match copy {
                 Ok(()) => ready.push(node),
                 Err(loss) => self.connections[node] = HostConnection::Lost(loss),
             }
         }
-        let sessions = self.starter.start_all(&ready, true, self.clock)?;
+        let sessions = self
+            .starter
+            .start_all(&ready, kind == Installation::Upgrade, self.clock)?;
         for (node, session) in ready.iter().zip(sessions) {
             self.connections[*node] = HostConnection::Up(session);
         }
@@ -144,8 +165,12 @@ impl HostTestbed {
             }
         }
         if let Some(members) = self.members.as_mut().filter(|_| !upgraded.is_empty()) {
+            let done = match kind {
+                Installation::First => "installed the agent",
+                Installation::Upgrade => "upgraded the agent to",
+            };
             members.push_messages.push(Message::note(format!(
-                "upgraded the agent to {} on {}",
+                "{done} {} on {}",
                 self.starter.version,
                 first_items(upgraded)
             )));

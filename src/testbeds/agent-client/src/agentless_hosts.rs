@@ -57,15 +57,18 @@ fn answer(request: &Request) -> Result<Response, String> {
         Request::Status => Ok(Response::Status(Box::<NodeStatus>::default())),
         Request::Clear => Ok(Response::Cleared { operations: 0 }),
         Request::Detach { seconds, .. } => Ok(Response::Detached { seconds: *seconds }),
-        Request::Apply { row, .. } if row.downlink.is_some() => Err(format!(
+        Request::Apply { intent, .. } if intent.row().downlink.is_some() => Err(format!(
             "{NO_AGENT}, so it cannot have a downlink; set a rate on the paths to it instead"
         )),
-        Request::Apply { row, .. } if row.paths.is_empty() => Ok(Response::Applied(ApplyOutcome {
-            backend: Backend::Userspace,
-            reason: String::new(),
-            has_caveats: false,
-            operations: 0,
-        })),
+        Request::Apply { intent, .. } if intent.row().paths.is_empty() => {
+            Ok(Response::Applied(ApplyOutcome {
+                backend: Backend::Userspace,
+                reason: String::new(),
+                has_caveats: false,
+                operations: 0,
+                leak: None,
+            }))
+        }
         Request::Apply { .. } => Err(format!(
             "{NO_AGENT}, so its outgoing packets cannot be delayed; put the whole round-trip time \
              on the path to it"
@@ -92,6 +95,7 @@ fn adopt_backend(responses: &mut NodeResponses, is_address: &[bool]) {
         {
             *applied = ApplyOutcome {
                 operations: 0,
+                leak: None,
                 ..known.clone()
             };
         }
@@ -115,7 +119,11 @@ mod tests {
             ..Row::default()
         };
         let backend = BackendChoice::default();
-        let error = answer(&Request::Apply { row, backend }).unwrap_err();
+        let error = answer(&Request::Apply {
+            intent: row.into(),
+            backend,
+        })
+        .unwrap_err();
         assert!(error.contains("it cannot have a downlink"), "{error}");
     }
 }

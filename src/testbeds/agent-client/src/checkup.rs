@@ -121,7 +121,7 @@ impl HostTestbed {
         let statuses = self.connected_statuses()?;
         let delays = statuses
             .values()
-            .flat_map(|status| &status.row.paths)
+            .flat_map(|status| &status.row().paths)
             .map(|path| path.impairment.delay.as_duration());
         let longest = 2 * delays.max().unwrap_or_default() + MAX_REAL_ROUND_TRIP;
 
@@ -172,7 +172,7 @@ impl HostTestbed {
         };
 
         let dry_run = Request::Compare {
-            row: Row::default(),
+            intent: Row::default().into(),
             backend: BackendChoice::Auto,
         };
         match self.ask_agents(vec![(node, dry_run)])?.remove(0) {

@@ -1,15 +1,16 @@
 //! Answers requests for the machine that runs the containers.
 //!
 //! The machine has no agent, so that its own network stays unchanged. Each container gets the
-//! machine's row along with its own, and impairs the packets that it receives from the machine.
-//! Callers see neither: they apply and read the machine's row like any other.
+//! machine's intent along with its own, and impairs the packets that it receives from the machine.
+//! Callers see neither: they apply and read the machine's intent like any other.
 
 use std::collections::BTreeSet;
 
 use super::HostTestbed;
+use longhaul_agent::intent::{MachineIntent, NodeIntent};
 use longhaul_agent::protocol::{NodeStatus, Request, Response};
 use longhaul_core::topology::{Node, NodeIndex};
-use longhaul_shaping::{Backend, IncomingPath, Row};
+use longhaul_shaping::{Backend, Row};
 use longhaul_testbed::apply::same_backend;
 use longhaul_testbed::node_operations::failure_of;
 use longhaul_testbed::{NodeResponses, Testbed, TestbedError};
@@ -27,28 +28,28 @@ impl HostTestbed {
     ) -> Result<NodeResponses, TestbedError> {
         let count = requests.len();
         let own = requests.iter().position(|(node, _)| *node == machine);
-        let mut new_row = None;
+        let mut new_intent = None;
         match own.map(|own| &mut requests[own].1) {
             Some(Request::Status) => {
                 let others = self.without(&requests, |request| *request == Request::Status);
                 requests.extend(others.into_iter().map(|node| (node, Request::Status)));
             }
-            Some(Request::Apply { row, .. }) if has_link(row) => {
+            Some(Request::Apply { intent, .. }) if has_link(intent.row()) => {
                 return Err(NO_LINK.to_owned().into());
             }
-            Some(Request::Apply { row, .. }) => {
-                new_row = Some(std::mem::take(row));
-                let repeated = self.repeat_other_rows(&requests)?;
+            Some(Request::Apply { intent, .. }) => {
+                new_intent = Some(std::mem::take(intent));
+                let repeated = self.repeat_other_intents(&requests)?;
                 requests.extend(repeated);
             }
             _ => {}
         }
         if requests.iter().any(|(_, request)| is_apply(request)) {
-            let row = match new_row {
-                Some(row) => row,
-                None => <dyn Testbed>::statuses(self)?.swap_remove(machine)?.row,
+            let intent = match new_intent {
+                Some(intent) => intent,
+                None => <dyn Testbed>::statuses(self)?.swap_remove(machine)?.intent,
             };
-            attach(&self.nodes, machine, &row, &mut requests);
+            attach(&self.nodes, machine, &intent, &mut requests);
         }
         let asked: Vec<NodeIndex> = requests.iter().map(|(node, _)| *node).collect();
         let mut responses = self.ask_nodes(requests)?;
@@ -82,9 +83,12 @@ impl HostTestbed {
             .collect()
     }
 
-    /// Returns requests that apply the current rows of the containers that `requests` leaves
-    /// unchanged, to carry the machine's row to them.
-    fn repeat_other_rows(&mut self, requests: &RequestBatch) -> Result<RequestBatch, TestbedError> {
+    /// Returns requests that apply the current intents of the containers that `requests` leaves
+    /// unchanged, to carry the machine's intent to them.
+    fn repeat_other_intents(
+        &mut self,
+        requests: &RequestBatch,
+    ) -> Result<RequestBatch, TestbedError> {
         let others = self.without(requests, |request| {
             is_apply(request) || *request == Request::Clear
         });
@@ -100,7 +104,7 @@ impl HostTestbed {
                         Some((
                             node,
                             Request::Apply {
-                                row: status.row,
+                                intent: status.intent,
                                 backend,
                             },
                         ))
@@ -123,47 +127,51 @@ fn has_link(row: &Row) -> bool {
             .any(|path| path.impairment.uplink.is_some())
 }
 
-/// Adds the machine's row to the rows that are applied.
-fn attach(nodes: &[Node], machine: NodeIndex, machine_row: &Row, requests: &mut RequestBatch) {
+/// Adds the machine's intent to those that are applied.
+fn attach(nodes: &[Node], machine: NodeIndex, own: &NodeIntent, requests: &mut RequestBatch) {
     for (node, request) in requests {
-        if let Request::Apply { row, .. } = request
+        if let Request::Apply { intent, .. } = request
             && let Some(address) = nodes[*node].addresses().next()
         {
-            row.incoming = Some(Box::new(IncomingPath {
+            intent.replace_machine(Some(MachineIntent {
                 senders: nodes[machine].prefixes(),
                 receiver: address.into(),
-                row: machine_row.clone(),
+                intent: own.clone(),
             }));
         }
     }
 }
 
-/// Takes the copies of the machine's row out of the containers' statuses.
-fn detach(asked: &[NodeIndex], responses: &mut NodeResponses) -> Vec<(NodeIndex, Row)> {
+/// Takes the copies of the machine's intent out of the containers' statuses.
+fn detach(asked: &[NodeIndex], responses: &mut NodeResponses) -> Vec<(NodeIndex, NodeIntent)> {
     asked
         .iter()
         .zip(responses)
         .filter_map(|(node, answer)| match answer {
-            Ok(Response::Status(status)) => Some((*node, status.row.incoming.take()?.row)),
+            Ok(Response::Status(status)) => {
+                Some((*node, status.intent.replace_machine(None)?.intent))
+            }
             _ => None,
         })
         .collect()
 }
 
-/// Returns the machine's status. If the copies of its row differ, each path is the one that its
+/// Returns the machine's status. If the copies of its intent differ, each path is the one that its
 /// receiver has.
-fn assemble(nodes: &[Node], machine: NodeIndex, copies: &[(NodeIndex, Row)]) -> NodeStatus {
+fn assemble(nodes: &[Node], machine: NodeIndex, copies: &[(NodeIndex, NodeIntent)]) -> NodeStatus {
     let Some((_, first)) = copies.first() else {
         return NodeStatus::default();
     };
-    let mut row = first.clone();
+    let mut intent = first.clone();
+    let mut row = first.row().clone();
     for (node, copy) in copies.iter().filter(|(_, copy)| copy != first) {
-        row.set_to_node(nodes, (machine, *node), &copy.to_node(&nodes[*node]));
+        row.set_to_node(nodes, (machine, *node), &copy.row().to_node(&nodes[*node]));
     }
+    intent.set_row(row);
     NodeStatus {
         backend: Some(Backend::Userspace),
         is_backend_automatic: true,
-        row,
+        intent,
         ..NodeStatus::default()
     }
 }

@@ -95,7 +95,7 @@ impl HostTestbed {
         );
     }
 
-    /// Sends requests to agents, each after the settings that it needs.
+    /// Sends requests to agents, with the settings that they need.
     pub(super) fn ask_agents(
         &mut self,
         requests: Vec<(NodeIndex, Request)>,
@@ -103,14 +103,11 @@ impl HostTestbed {
         let timeout = request_timeouts::for_requests(requests.iter().map(|(_, request)| request));
         let mut refusals = Vec::new();
         let mut values = Vec::new();
-        for (node, request) in requests {
+        for (node, mut request) in requests {
             self.recovery.note_request(&self.nodes, node, &request);
             let refusal = self.undelayed_network(node, &request);
             if refusal.is_none() {
-                // An agent handles requests in order, so the settings need no round trip.
-                if let Some(settings) = self.settings_for(node, &request) {
-                    self.send(node, settings)?;
-                }
+                self.add_settings(node, &mut request);
                 values.push((node, request));
             }
             refusals.push((node, refusal));

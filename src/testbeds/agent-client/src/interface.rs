@@ -5,11 +5,11 @@ use std::time::Duration;
 use super::session::SessionEvent;
 use super::{HostConnection, HostTestbed, node_list};
 use longhaul_agent::hold_request::DelayHolder;
+use longhaul_agent::matrix_owner::MatrixOwner;
 use longhaul_agent::protocol::Request;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_measure::NodeClocks;
 use longhaul_testbed::layout::HostLayout;
-use longhaul_testbed::ownership::MatrixOwner;
 use longhaul_testbed::real_delays::PathBaselines;
 use longhaul_testbed::{
     AgentFacts, Connectivity, MeasurementStart, NodeEvent, NodeResponses, NodeRole, NodeState,

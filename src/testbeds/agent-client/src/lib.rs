@@ -59,7 +59,7 @@ pub use self::ssh_scripts::MARK;
 pub use self::stderr_tail::StderrTail;
 
 use self::agent_script::NeededRights;
-use self::agent_upgrade::SessionStarter;
+use self::agent_upgrade::{Installation, SessionStarter};
 use self::agentless_hosts::NO_AGENT;
 use self::clock::MonotonicClock;
 use self::handshake::{Handshake, HandshakeError};
@@ -258,17 +258,17 @@ impl HostTestbed {
     /// Performs the handshake on the new sessions of these hosts.
     fn greet(&mut self, nodes: &[NodeIndex]) -> Result<(), TestbedError> {
         let mut outdated = Vec::new();
+        let mut bare = Vec::new();
         for (&node, hello) in nodes.iter().zip(self.handshake(nodes)?) {
             match hello {
                 Ok(hello) => self.admit(node, hello),
                 Err(HandshakeError::OtherProtocol) if self.may_upgrade() => outdated.push(node),
+                Err(_) if self.may_upgrade() && self.lacks_agent(node) => bare.push(node),
                 Err(error) => self.turn_away(node, &error),
             }
         }
-        if outdated.is_empty() {
-            return Ok(());
-        }
-        self.upgrade(&outdated)
+        self.install(&outdated, Installation::Upgrade)?;
+        self.install(&bare, Installation::First)
     }
 
     fn admit(&mut self, node: NodeIndex, hello: Handshake) {

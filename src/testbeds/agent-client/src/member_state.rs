@@ -1,23 +1,21 @@
 //! Leaves the members of a testbed with its agents, and reads them back in this command's names.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::SystemTime;
-
-use serde_json::json;
 
 use super::{HostTestbed, node_list};
 use crate::inventory::Host;
 use longhaul_agent::difference::Difference;
 use longhaul_agent::host_protocol::{HostSettings, ROUTED_INTERFACES};
+use longhaul_agent::intent::NodeIntent;
+use longhaul_agent::matrix_owner::MatrixOwner;
+use longhaul_agent::membership::{ListedHost, Member, MemberRole, Membership};
 use longhaul_agent::protocol::{NodeStatus, Request};
 use longhaul_core::message::Message;
 use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_network::intended::{Expiry, LookupNode, NameScope, Rules};
-use longhaul_shaping::{Row, RowPath};
+use longhaul_network::intended::{Expiry, LookupNode, NameScope};
+use longhaul_shaping::Row;
 use longhaul_testbed::layout::HostLayout;
-use longhaul_testbed::membership::{ListedHost, Member, MemberRole, Membership};
-use longhaul_testbed::ownership::MatrixOwner;
 use longhaul_testbed::port::ConnectPurpose;
 use longhaul_testbed::real_delays::PathBaselines;
 
@@ -41,14 +39,6 @@ pub struct MemberState {
     pub(super) clock_leads_ms: Vec<i64>,
     /// The last end among the delays and rules that the hosts have reported.
     last_end: Option<Expiry>,
-    rollbacks: BTreeMap<NodeIndex, Rollback>,
-}
-
-/// A host's state at its last status. If it gets these paths back, it needs their settings too.
-struct Rollback {
-    paths: Vec<RowPath>,
-    settings: HostSettings,
-    is_replaced: bool,
 }
 
 impl MemberState {
@@ -68,7 +58,6 @@ impl MemberState {
             new_owner: None,
             clock_leads_ms: vec![0; hosts],
             last_end: None,
-            rollbacks: BTreeMap::new(),
         }
     }
 
@@ -203,10 +192,7 @@ impl HostTestbed {
 
     /// Rewrites a status in this command's names, and adds any route that misses the delays.
     pub(super) fn adopt_status(&mut self, node: NodeIndex, status: &mut NodeStatus) {
-        if let Some(members) = &mut self.members {
-            members.rollbacks.remove(&node);
-        }
-        let Some(mut stored) = Membership::read(status) else {
+        let Some(mut stored) = status.membership().cloned() else {
             return;
         };
         let scope = self.scope();
@@ -220,9 +206,7 @@ impl HostTestbed {
             member.end_ms = member.end_ms.map(|end| end.saturating_add_signed(-step_ms));
         }
 
-        let rules_end = Rules::stored_in(&status.row)
-            .ok()
-            .and_then(|it| it.last_expiry());
+        let rules_end = status.intent.rules().last_expiry();
         members.last_end = members
             .last_end
             .max(member.end_ms.map(Expiry))
@@ -239,18 +223,14 @@ impl HostTestbed {
             |member, peer| has_same_login(member, &hosts[peer]),
             are_labels,
         ) {
-            member.settings.membership = Some(json!(stored).to_string());
-            // Unreadable rules are reported where they are needed.
-            if let Ok(mut rules) = Rules::stored_in(&status.row) {
-                rules.rename(&names);
-                rules.store_in(&mut status.row, &stored.extend(&scope), node);
-            }
+            member.settings.membership = Some(stored.clone());
+            status.intent.rename(&names);
         }
         if node < members.layout.hosts.len() && !member.settings.interfaces.is_empty() {
             let interfaces: Vec<String> = member.settings.interfaces.iter().cloned().collect();
-            let missed = members
-                .layout
-                .missed_route(node, &interfaces, |address| impairs(&status.row, address));
+            let missed = members.layout.missed_route(node, &interfaces, |address| {
+                impairs(status.intent.row(), address)
+            });
             status
                 .differences
                 .extend(missed.map(Difference::MissedRoute));
@@ -258,47 +238,36 @@ impl HostTestbed {
         let own = |known: &Membership| known.members[known.own].node.clone();
         members.is_stale |= members.stored[node].as_ref().map(own) != Some(own(&stored));
         members.stored[node] = Some(stored);
-        members.rollbacks.insert(
-            node,
-            Rollback {
-                paths: status.row.paths.clone(),
-                settings: HostSettings {
-                    is_addition: false,
-                    ..member.settings.clone()
-                },
-                is_replaced: false,
-            },
-        );
     }
 
-    /// Returns the request that must precede `request`, if any.
-    pub(super) fn settings_for(&mut self, node: NodeIndex, request: &Request) -> Option<Request> {
-        if let Request::Apply { row, .. } = request
-            && let Some(earlier) = self.members.as_mut()?.rollbacks.get_mut(&node)
-            && std::mem::replace(&mut earlier.is_replaced, true)
-            && earlier.paths == row.paths
-        {
-            return Some(Request::Configure(Box::new(earlier.settings.clone())));
+    /// Gives the intent of `request` the host's interfaces and members, unless it has its earlier
+    /// ones for a rollback.
+    pub(super) fn add_settings(&self, node: NodeIndex, request: &mut Request) {
+        let is_dry_run = matches!(request, Request::Compare { .. });
+        if let Some(intent) = request.intent_mut().filter(|intent| intent.host.is_none()) {
+            intent.host = self.settings_for(node, intent, is_dry_run).map(Box::new);
         }
+    }
+
+    fn settings_for(
+        &self,
+        node: NodeIndex,
+        intent: &NodeIntent,
+        is_dry_run: bool,
+    ) -> Option<HostSettings> {
         let members = self.members.as_ref()?;
-        let membership = match request {
-            Request::Apply { row, .. } => Some(self.membership(members, node, row)),
-            Request::Replay(_) => Some(self.membership(members, node, &Row::default())),
-            Request::Compare { .. } => None,
-            _ => return None,
-        };
         let mut settings = HostSettings {
             clock_lead_ms: members.clock_leads_ms[node],
             is_addition: !members.purpose.replaces_network()
                 || self.recovery.is_repairing
-                || matches!(request, Request::Apply { row, .. } if row.applied.is_some()),
-            membership: membership.map(|membership| json!(membership).to_string()),
+                || intent.differs_from_base(),
+            membership: (!is_dry_run).then(|| self.membership(members, node, intent.row())),
             ..members.layout.settings(node)
         };
         if settings.interfaces.is_empty()
             && self.interfaces[node].as_ref()?.interface == ROUTED_INTERFACES
         {
-            // No peer is reachable, but the row needs an interface to stay with.
+            // No peer is reachable, but the intent needs an interface to stay with.
             let view = &members.layout.hosts[node];
             settings.interfaces.extend(
                 view.impaired
@@ -307,7 +276,7 @@ impl HostTestbed {
                     .map(str::to_owned),
             );
         }
-        Some(Request::Configure(Box::new(settings)))
+        Some(settings)
     }
 
     /// Returns the members that `node` keeps with `row`.

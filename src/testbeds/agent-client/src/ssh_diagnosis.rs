@@ -78,6 +78,9 @@ pub(super) fn is_dropped_login(code: Option<i32>, stderr: &str) -> bool {
         && !PERMANENT.iter().any(|part| stderr.contains(part))
 }
 
+/// The words with which `start_agent.sh` gives up.
+const NO_PROGRAM: &str = "the host has no working longhaul";
+
 /// Describes why a session ended, given its exit code, if any, and its standard error.
 pub(super) fn describe(code: Option<i32>, stderr: &str) -> NodeLoss {
     tracing::debug!(?code, stderr, "a remote command has ended");
@@ -101,6 +104,9 @@ pub(super) fn describe(code: Option<i32>, stderr: &str) -> NodeLoss {
     }
 
     let quote = last_lines(stderr);
+    if code == Some(127) && stderr.contains(NO_PROGRAM) {
+        return NodeLoss::new(LossKind::NoAgent, quote);
+    }
     let message = match (code, quote.is_empty()) {
         (Some(SSH_FAILED), true) => {
             "ssh could not connect to the host, or lost the connection".to_owned()

@@ -57,7 +57,7 @@ impl ConnectionSnapshot {
         self.survivors(current, statuses)
             .into_iter()
             .any(|(node, status)| {
-                let base = status.row.as_applied();
+                let base = status.intent.base();
                 status.replay.is_some()
                     && self
                         .nodes

@@ -70,13 +70,9 @@ fn is_cut(row: &Row, receiver: &longhaul_core::topology::Node) -> bool {
     let prefixes = receiver.prefixes();
     // A port that `--except` spares is an exclusion if it has no impairment.
     let spares_port = row
-        .rules
-        .as_ref()
-        .is_some_and(|rules| rules.has_port_filters)
-        && row
-            .exclusions
-            .iter()
-            .any(|selector| prefixes.contains(&selector.prefix));
+        .exclusions
+        .iter()
+        .any(|selector| prefixes.contains(&selector.prefix));
     path.all.expected_loss() >= 1.0 && path.ports.is_empty() && !spares_port
 }
 

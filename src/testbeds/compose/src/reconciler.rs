@@ -384,9 +384,9 @@ impl Reconciler {
                 wanted: Some(wanted),
                 ..
             }) = answer
-                && let Request::Apply { row, .. } = *wanted
+                && let Request::Apply { intent, .. } = *wanted
             {
-                self.rule_state.adopt([&row])?;
+                self.rule_state.adopt([&intent]);
             }
         }
         Ok(())

@@ -4,11 +4,9 @@ use std::collections::BTreeMap;
 
 use super::compose::{self, ProjectNode};
 use super::project_nodes::ProjectNodes;
+use longhaul_agent::intent::NodeIntent;
 use longhaul_core::topology::Node;
 use longhaul_network::intended::{LookupNode, NameScope, Rules};
-use longhaul_shaping::Row;
-use longhaul_testbed::TestbedError;
-use longhaul_testbed::port::mismatch;
 
 #[derive(Debug, Default)]
 pub(super) struct RuleState {
@@ -23,14 +21,12 @@ pub(super) struct RuleState {
 
 impl RuleState {
     /// Takes over the rules of a command that has changed the agents without asking the holder.
-    pub(super) fn adopt<'a>(
-        &mut self,
-        rows: impl IntoIterator<Item = &'a Row>,
-    ) -> Result<(), TestbedError> {
+    pub(super) fn adopt<'a>(&mut self, intents: impl IntoIterator<Item = &'a NodeIntent>) {
         if !std::mem::take(&mut self.ignores_agents) {
-            self.rules = self.rules.or_newer(rows).map_err(mismatch)?;
+            self.rules = self
+                .rules
+                .or_newer(intents.into_iter().map(NodeIntent::rules));
         }
-        Ok(())
     }
 
     /// Returns the scope of `project_nodes`, and remembers its members.

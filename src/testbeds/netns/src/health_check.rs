@@ -112,7 +112,7 @@ pub enum TestStage {
 }
 
 fn has_impairments(status: &NodeStatus) -> bool {
-    let row = &status.row;
+    let row = status.row();
     row.downlink.is_some() || row.paths.iter().any(|path| !path.impairment.is_nothing())
 }
 

@@ -13,6 +13,7 @@ use super::control_protocol::{LabRequest, LabResponse};
 use super::loopback_counts::LoopbackCounter;
 use super::unix_connections::{ConnectionWatcher, UnixCrossings};
 use super::{Lab, LabOptions, NODE_INTERFACE};
+use longhaul_agent::intent::NodeIntent;
 use longhaul_agent::protocol::RejectionTally;
 use longhaul_core::log::OrLog;
 use longhaul_core::topology::{Node, NodeIndex};
@@ -61,8 +62,8 @@ impl FaultNotice {
 pub(super) struct EvidenceCollector {
     scope: NameScope,
     networks: Arc<[OwnedFd]>,
-    /// The row that was last sent to each node.
-    rows: Vec<Row>,
+    /// The intent that was last sent to each node.
+    intents: Vec<NodeIntent>,
     has_new_rows: bool,
     /// The next end of a fault. The agents end it without a request.
     next_expiry: Option<Expiry>,
@@ -87,7 +88,7 @@ impl EvidenceCollector {
         Ok(Self {
             scope: NameScope::new(nodes, &Regions::default()),
             networks: Arc::clone(networks),
-            rows: vec![Row::default(); nodes.len()],
+            intents: vec![NodeIntent::default(); nodes.len()],
             has_new_rows: false,
             next_expiry: None,
             meter: FaultMeter::default(),
@@ -106,9 +107,9 @@ impl EvidenceCollector {
 
     /// Takes note of a request that applies or clears the row of `node`.
     pub(super) fn observe(&mut self, node: NodeIndex, request: &Value) {
-        if let Some(row) = self.rows.get_mut(node) {
-            *row = longhaul_core::json::from_value(request["apply"]["row"].clone())
-                .unwrap_or_default();
+        if let Some(intent) = self.intents.get_mut(node) {
+            *intent =
+                longhaul_core::json::from_ref(&request["apply"]["intent"]).unwrap_or_default();
             self.has_new_rows = true;
         }
     }
@@ -143,22 +144,29 @@ impl EvidenceCollector {
         }
     }
 
+    fn base(&self) -> Vec<Row> {
+        self.intents.iter().map(|it| it.base().clone()).collect()
+    }
+
     fn switch_faults(&mut self) {
-        let mut rules = Rules::newest(&self.rows).unwrap_or_default();
+        let mut rules = Rules::newest(self.intents.iter().map(NodeIntent::rules));
         rules.expire(Expiry::at(SystemTime::now()), None);
         self.next_expiry = rules.next_expiry();
-        let mut faults = rules.active_faults(&self.scope, &self.rows);
+        let base = self.base();
+        let mut faults = rules.active_faults(&self.scope, &base);
         if let Some(original) = &self.original {
-            faults.extend(rules.timeline_faults(&self.scope, original, &self.rows, self.outage));
+            faults.extend(rules.timeline_faults(&self.scope, original, &base, self.outage));
         }
         let is_wrapper = self.loopback.is_some();
         if is_wrapper && faults.is_empty() && !self.meter.counts_packets() {
             return;
         }
         self.collect();
+        drop(base);
+        let rows: Vec<Row> = self.intents.iter().map(|it| it.row().clone()).collect();
         self.meter.switch(
             self.scope.nodes.iter().enumerate(),
-            &self.rows,
+            &rows,
             &faults,
             |node| {
                 run_in(&self.networks[node], || {
@@ -174,7 +182,7 @@ impl EvidenceCollector {
 
     fn collect(&mut self) {
         let Some(loopback) = &mut self.loopback else {
-            let networks = &self.networks[..self.rows.len()];
+            let networks = &self.networks[..self.intents.len()];
             return self.meter.collect_in_lab(networks);
         };
         // All other hosts are behind the node `server`.
@@ -187,7 +195,7 @@ impl EvidenceCollector {
         match notice {
             FaultNotice::Action(record) => self.meter.enter(record),
             FaultNotice::Step { outage } => {
-                self.original.get_or_insert_with(|| self.rows.clone());
+                self.original = Some(self.original.take().unwrap_or_else(|| self.base()));
                 self.outage = outage;
             }
             FaultNotice::AllowIdle(first) => {

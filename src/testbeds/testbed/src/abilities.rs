@@ -42,7 +42,7 @@ pub trait Sessions: Any {
     fn keep_baselines(&mut self, baselines: PathBaselines);
 
     /// Stores `owner` with the rows that hosts get from now on.
-    fn set_owner(&mut self, owner: crate::ownership::MatrixOwner);
+    fn set_owner(&mut self, owner: longhaul_agent::matrix_owner::MatrixOwner);
 }
 
 /// A testbed that takes part in scheduling its probes.

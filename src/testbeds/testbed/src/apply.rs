@@ -2,8 +2,9 @@
 
 use super::node_operations::{NodeFailure, OperationError};
 use super::{Testbed, TestbedError};
+use longhaul_agent::host_protocol::HostSettings;
+use longhaul_agent::intent::NodeIntent;
 use longhaul_agent::protocol::{ApplyOutcome, NodeStatus, Request, Response};
-use longhaul_core::topology::Node;
 use longhaul_matrix::DelayMatrix;
 use longhaul_shaping::{Backend, BackendChoice, Impairment, NetemDeviation, Row};
 
@@ -16,7 +17,7 @@ impl dyn Testbed + '_ {
     ) -> Result<Vec<ApplyOutcome>, OperationError> {
         let nodes = self.nodes();
         self.check_size(matrix.len())?;
-        let rows = (0..nodes.len())
+        let rows: Vec<Row> = (0..nodes.len())
             .map(|from| {
                 Row::from_paths(nodes, from, |to| Impairment::delay(matrix.delay(from, to)))
             })
@@ -28,7 +29,7 @@ impl dyn Testbed + '_ {
     /// replacing all earlier ones. If one node fails, all nodes are rolled back.
     pub fn apply(
         &mut self,
-        rows: Vec<Row>,
+        rows: Vec<impl Into<NodeIntent>>,
         backends: &[BackendChoice],
     ) -> Result<Vec<ApplyOutcome>, OperationError> {
         self.replace(rows, backends).map(|(_, applied)| applied)
@@ -37,7 +38,7 @@ impl dyn Testbed + '_ {
     /// Like `apply`, but also returns the previous status of each node.
     pub(crate) fn replace(
         &mut self,
-        rows: Vec<Row>,
+        rows: Vec<impl Into<NodeIntent>>,
         backends: &[BackendChoice],
     ) -> Result<(Vec<NodeStatus>, Vec<ApplyOutcome>), OperationError> {
         self.check_size(rows.len())?;
@@ -49,28 +50,6 @@ impl dyn Testbed + '_ {
         });
         self.release();
         replaced
-    }
-
-    /// Modifies the current impairments: `change` computes the new ones from the nodes' statuses
-    /// while the nodes are locked. If one node fails, all nodes are rolled back.
-    pub fn change<T, E: From<OperationError>>(
-        &mut self,
-        change: impl FnOnce(&[Node], &[NodeStatus]) -> Result<(Vec<Row>, T), E>,
-    ) -> Result<(Vec<ApplyOutcome>, T), E> {
-        self.reserve().map_err(OperationError::from)?;
-        let changed = self.change_reserved(change);
-        self.release();
-        changed
-    }
-
-    fn change_reserved<T, E: From<OperationError>>(
-        &mut self,
-        change: impl FnOnce(&[Node], &[NodeStatus]) -> Result<(Vec<Row>, T), E>,
-    ) -> Result<(Vec<ApplyOutcome>, T), E> {
-        let statuses = self.status()?;
-        let (rows, extra) = change(self.nodes(), &statuses)?;
-        let backends: Vec<BackendChoice> = statuses.iter().map(same_backend).collect();
-        Ok((self.apply_reserved(rows, &backends, &statuses)?, extra))
     }
 
     /// Fails unless the matrix size `matrix` matches the number of nodes.
@@ -85,7 +64,7 @@ impl dyn Testbed + '_ {
 
     fn apply_reserved(
         &mut self,
-        rows: Vec<Row>,
+        rows: Vec<impl Into<NodeIntent>>,
         backends: &[BackendChoice],
         previous: &[NodeStatus],
     ) -> Result<Vec<ApplyOutcome>, OperationError> {
@@ -94,7 +73,8 @@ impl dyn Testbed + '_ {
             .enumerate()
             .map(|(from, row)| {
                 let backend = backends.get(from).copied().unwrap_or_default();
-                (from, Request::Apply { row, backend })
+                let intent = row.into();
+                (from, Request::Apply { intent, backend })
             })
             .collect();
         let applied = self.ask_some(requests, |response| match response {
@@ -125,16 +105,29 @@ impl dyn Testbed + '_ {
 }
 
 fn restore_request(status: &NodeStatus) -> Request {
-    match restorable(status.row.clone(), status) {
-        Some((row, backend)) => Request::Apply { row, backend },
+    let mut intent = status.intent.clone();
+    intent.host = earlier_settings(status);
+    match restorable(intent, status) {
+        Some((intent, backend)) => Request::Apply { intent, backend },
         None => Request::Clear,
     }
 }
 
-/// Returns what gives a node with this `status` its earlier `row` back, or `None` if it had
+/// Returns the settings for a rollback, as the old paths refer to the old interfaces and members.
+pub(crate) fn earlier_settings(status: &NodeStatus) -> Option<Box<HostSettings>> {
+    Some(Box::new(HostSettings {
+        is_addition: false,
+        ..status.member.as_ref()?.settings.clone()
+    }))
+}
+
+/// Returns what gives a node with this `status` its earlier `intent` back, or `None` if it had
 /// nothing.
-pub(crate) fn restorable(row: Row, status: &NodeStatus) -> Option<(Row, BackendChoice)> {
-    (status.backend.is_some() || row.has_replay_rules()).then(|| (row, same_backend(status)))
+pub(crate) fn restorable(
+    intent: NodeIntent,
+    status: &NodeStatus,
+) -> Option<(NodeIntent, BackendChoice)> {
+    (status.backend.is_some() || intent.follows_timeline).then(|| (intent, same_backend(status)))
 }
 
 /// Returns the backend choice that a node's impairments were applied with.
@@ -148,14 +141,21 @@ pub fn same_backend(status: &NodeStatus) -> BackendChoice {
 }
 
 /// Describes the nodes that a change of their rows took off netem, or whose backend deviates. Each
-/// has its earlier backend, its rows before and after the change, and its agent's answer.
+/// has its earlier backend, its intents before and after the change, and its agent's answer.
 pub(crate) fn backend_note<'a>(
-    nodes: impl Iterator<Item = (Option<Backend>, &'a (Row, Row), &'a ApplyOutcome)>,
+    nodes: impl Iterator<
+        Item = (
+            Option<Backend>,
+            &'a (NodeIntent, NodeIntent),
+            &'a ApplyOutcome,
+        ),
+    >,
 ) -> Option<String> {
     let noteworthy: Vec<ApplyOutcome> = nodes
         .filter(|(before, (old, new), outcome)| match outcome.backend {
             Backend::Userspace => *before == Some(Backend::Netem),
             Backend::Netem => {
+                let [old, new] = [old.row(), new.row()];
                 old != new
                     && (NetemDeviation::in_change(old, new).is_some()
                         || !NetemDeviation::in_row(new).is_empty())
@@ -207,7 +207,7 @@ mod tests {
     use proptest::prelude::*;
     use std::sync::Mutex;
 
-    type Rows = Vec<Option<(Row, Backend)>>;
+    type Rows = Vec<Option<(NodeIntent, Backend)>>;
 
     /// Returns a fake testbed that accepts all impairments, except that node `refusing` rejects 7
     /// ms delays.
@@ -216,9 +216,10 @@ mod tests {
         fake(count, move |node, request| {
             let own = &mut rows.lock().unwrap()[node];
             Ok(match request {
-                Request::Apply { row, .. }
+                Request::Apply { intent, .. }
                     if node == refusing
-                        && row
+                        && intent
+                            .row()
                             .paths
                             .iter()
                             .any(|path| path.impairment.delay == Delay::from_millis(7)) =>
@@ -227,17 +228,18 @@ mod tests {
                     *own = None;
                     Response::Failed("no".into())
                 }
-                Request::Apply { row, backend } => {
+                Request::Apply { intent, backend } => {
                     let backend = match backend {
                         BackendChoice::Netem => Backend::Netem,
                         _ => Backend::Userspace,
                     };
-                    *own = Some((row, backend));
+                    *own = Some((intent, backend));
                     Response::Applied(ApplyOutcome {
                         backend,
                         reason: String::new(),
                         has_caveats: false,
                         operations: 1,
+                        leak: None,
                     })
                 }
                 Request::Clear => {
@@ -245,10 +247,10 @@ mod tests {
                     Response::Cleared { operations: 1 }
                 }
                 _ => {
-                    let (row, backend) = own.clone().unzip();
+                    let (intent, backend) = own.clone().unzip();
                     Response::Status(Box::new(NodeStatus {
                         backend,
-                        row: row.unwrap_or_default(),
+                        intent: intent.unwrap_or_default(),
                         ..NodeStatus::default()
                     }))
                 }

@@ -158,11 +158,7 @@ fn shortest_delay(status: &NodeStatus) -> Option<Delay> {
     if status.replay.is_some() {
         return Some(Delay::ZERO);
     }
-    let paths = status
-        .row
-        .paths
-        .iter()
-        .chain(&status.row.as_applied().paths);
+    let paths = status.row().paths.iter().chain(&status.intent.base().paths);
     paths.map(|path| path.impairment.collapsed().delay).min()
 }
 

@@ -39,7 +39,6 @@ pub mod node_loss;
 pub mod node_marker;
 pub mod node_operations;
 pub mod own_process;
-pub mod ownership;
 pub mod parallel;
 mod path_measurement;
 pub mod phrases;

@@ -1,194 +1,13 @@
-//! [`Membership`]: what each host remembers about its peers, for later commands from any machine.
-//! Performs no I/O.
+//! Reads from the statuses of nodes which of them belong to a network. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 
-use serde::{Deserialize, Serialize};
-
-use crate::ownership::MatrixOwner;
-use longhaul_agent::protocol::NodeStatus;
-use longhaul_agent::protocol::ReplayPhase;
-use longhaul_core::log::OrLog;
+use longhaul_agent::matrix_owner::MatrixOwner;
+use longhaul_agent::membership::MemberRole;
+use longhaul_agent::protocol::{NodeStatus, ReplayPhase};
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
-use longhaul_measure::ProbeSample;
-use longhaul_network::intended::{Expiry, LookupNode, NameScope, Rules};
+use longhaul_network::intended::{NameScope, Rules};
 use longhaul_shaping::Row;
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Membership {
-    /// The position of this host in `members`.
-    pub own: usize,
-    pub members: Vec<Member>,
-    /// The values of `--interface`.
-    #[serde(default)]
-    pub interfaces: Vec<String>,
-    /// The owner of the last matrix, which may have ended since.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub owner: Option<MatrixOwner>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Member {
-    pub node: Node,
-    pub region: Option<String>,
-    pub role: MemberRole,
-    /// The ssh target of a host in a list.
-    pub target: Option<String>,
-    /// The inventory's entry for an ssh host.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub listed: Option<ListedHost>,
-    /// The addresses that each of its names has stood for, but that it does not have.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub public: BTreeMap<String, Vec<IpAddr>>,
-    /// The time by which a former member has lost its delays and rules by itself.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub kept_until: Option<Expiry>,
-    /// Probes to this member without delays; empty if the path has no latency of its own.
-    pub baseline: Option<Vec<ProbeSample>>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ListedHost {
-    pub target: String,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum MemberRole {
-    /// The applied network includes the member.
-    Network,
-    /// Only changes have named it.
-    Rules,
-    /// The last `apply` left it out, so it may still have what came before.
-    Former,
-}
-
-impl Member {
-    fn lookup(&self) -> LookupNode {
-        LookupNode {
-            name: self.node.name.clone(),
-            service: None,
-            region: self.region.clone(),
-        }
-    }
-}
-
-impl Membership {
-    pub fn read(status: &NodeStatus) -> Option<Self> {
-        let text = status.member.as_ref()?.settings.membership.as_ref()?;
-        let membership: Self =
-            longhaul_core::json::from_str(text).or_log("cannot read a host's members")?;
-        (membership.own < membership.members.len()).then_some(membership)
-    }
-
-    pub fn find(&self, name: &NodeName) -> Option<&Member> {
-        self.members.iter().find(|member| member.node.name == *name)
-    }
-
-    /// Returns the members that are not among the `named` nodes.
-    pub fn unnamed<'a>(&'a self, named: &'a [Node]) -> impl Iterator<Item = &'a Member> {
-        self.members
-            .iter()
-            .filter(|member| named.iter().all(|node| node.name != member.node.name))
-    }
-
-    /// Returns `scope` with the members that it lacks at its end.
-    pub fn extend(&self, scope: &NameScope) -> NameScope {
-        let mut extended = scope.clone();
-        for member in self.unnamed(&scope.nodes) {
-            extended.nodes.push(member.node.clone());
-            extended.members.push(member.lookup());
-        }
-        extended
-    }
-
-    /// Returns `row` with the addresses that `nodes` have now.
-    pub(super) fn readdress(&self, row: &Row, nodes: &[Node]) -> Row {
-        let (before, now): (Vec<Node>, Vec<Node>) = nodes
-            .iter()
-            .filter(|node| node.addresses().next().is_some())
-            .filter_map(|node| Some((self.find(&node.name)?.node.clone(), node.clone())))
-            .filter(|(before, now)| before != now)
-            .unzip();
-        row.readdressed(&before, &now)
-    }
-
-    /// Gives the members the names and regions that they have in `scope`, where this host is
-    /// `own`. Returns the old and new name of every member, if any differs.
-    ///
-    /// A member that `has_same_login` as the node of its name is that node, as hosts may swap
-    /// addresses. Any other is recognised by its address if that `is_stable`, and otherwise by its
-    /// name. If names `may_be_reused` for other nodes, they count only without an address.
-    pub fn translate(
-        &mut self,
-        scope: &NameScope,
-        own: NodeIndex,
-        is_stable: impl Fn(NodeIndex) -> bool,
-        has_same_login: impl Fn(&Member, NodeIndex) -> bool,
-        may_be_reused: bool,
-    ) -> Option<Vec<(LookupNode, NodeName)>> {
-        let owners: BTreeMap<_, NodeIndex> = (0..scope.nodes.len())
-            .filter(|node| *node != own && is_stable(*node))
-            .flat_map(|node| {
-                scope.nodes[node]
-                    .prefixes()
-                    .into_iter()
-                    .map(move |prefix| (prefix, node))
-            })
-            .collect();
-        let mut matches: Vec<Option<NodeIndex>> = self
-            .members
-            .iter()
-            .map(|member| {
-                let mut nodes = 0..scope.nodes.len();
-                let namesake = nodes.find(|node| scope.nodes[*node].name == member.node.name);
-                let by_login =
-                    namesake.filter(|node| *node != own && has_same_login(member, *node));
-                by_login.or_else(|| {
-                    let mut prefixes = member.node.prefixes().into_iter();
-                    prefixes.find_map(|prefix| owners.get(&prefix).copied())
-                })
-            })
-            .collect();
-        matches[self.own] = Some(own);
-        let before: Vec<LookupNode> = self.members.iter().map(Member::lookup).collect();
-        for (member, found) in self.members.iter_mut().zip(&matches) {
-            match found.or_else(|| {
-                scope
-                    .nodes
-                    .iter()
-                    .position(|node| node.name == member.node.name)
-            }) {
-                Some(node)
-                    if found.is_some()
-                        || !(matches.contains(&Some(node))
-                            || may_be_reused
-                                && [&member.node, &scope.nodes[node]]
-                                    .iter()
-                                    .all(|node| node.addresses().next().is_some())) =>
-                {
-                    member.node.name.clone_from(&scope.nodes[node].name);
-                    member.region.clone_from(&scope.members[node].region);
-                }
-                // Its name now belongs to another member.
-                Some(_) => {
-                    if let Ok(name) = format!("former-{}", member.node.name).parse() {
-                        member.node.name = name;
-                    }
-                }
-                None => {}
-            }
-        }
-        let is_same = self
-            .members
-            .iter()
-            .map(Member::lookup)
-            .eq(before.iter().cloned());
-        let names = self.members.iter().map(|member| member.node.name.clone());
-        (!is_same).then(|| before.into_iter().zip(names).collect())
-    }
-}
 
 /// Returns `true` if a node has a network, a replay or rules.
 pub const fn has_delays(status: &NodeStatus) -> bool {
@@ -197,9 +16,7 @@ pub const fn has_delays(status: &NodeStatus) -> bool {
 
 /// Returns `true` if a node has an applied network, and not only rules.
 pub fn has_network(status: &NodeStatus) -> bool {
-    status.replay.is_some()
-        || status.backend.is_some()
-            && !Rules::stored_in(&status.row).is_ok_and(|rules| rules.is_standalone())
+    status.replay.is_some() || status.backend.is_some() && !status.intent.rules().is_standalone()
 }
 
 /// Returns the owner of a host's applied network.
@@ -207,7 +24,7 @@ pub fn owner(status: &NodeStatus) -> Option<MatrixOwner> {
     if !has_network(status) {
         return None;
     }
-    Membership::read(status)?.owner
+    status.membership()?.owner.clone()
 }
 
 /// Returns the members of the networks that are applied to any of the `named` nodes.
@@ -217,13 +34,13 @@ pub(crate) fn network_members<'a>(
 ) -> BTreeSet<NodeName> {
     let mut names = BTreeSet::new();
     for status in statuses.into_iter().filter(|status| has_network(status)) {
-        match Membership::read(status) {
+        match status.membership() {
             Some(known) => names.extend(
                 known
                     .members
-                    .into_iter()
+                    .iter()
                     .filter(|member| member.role == MemberRole::Network)
-                    .map(|member| member.node.name),
+                    .map(|member| member.node.name.clone()),
             ),
             None => names.extend(nodes.iter().map(|node| node.name.clone())),
         }
@@ -235,8 +52,8 @@ pub(crate) fn network_members<'a>(
 pub(crate) fn unnamed_holders(scope: &NameScope, statuses: &[&NodeStatus]) -> BTreeSet<NodeName> {
     let mut names = network_members(&scope.nodes, statuses.iter().copied());
     for status in statuses {
-        let rules = Rules::newest([&status.row]).unwrap_or_default();
-        let membership = Membership::read(status);
+        let rules = Rules::newest([status.intent.rules()]);
+        let membership = status.membership();
         let former = membership
             .iter()
             .flat_map(|known| &known.members)
@@ -251,7 +68,7 @@ pub(crate) fn unnamed_holders(scope: &NameScope, statuses: &[&NodeStatus]) -> BT
                     .collect();
                 let senders = unknown
                     .into_iter()
-                    .filter(|node| rules.row(&all, *node, &Row::default()).applied.is_some());
+                    .filter(|node| rules.row(&all, *node, &Row::default()) != Row::default());
                 names.extend(senders.map(|node| all.nodes[node].name.clone()));
             }
             None => names.extend(rules.members().iter().cloned()),
@@ -269,21 +86,17 @@ pub(crate) fn left_behind(
 ) -> BTreeMap<NodeIndex, NodeName> {
     let mut found = BTreeMap::new();
     for (peer, status) in statuses {
-        let former = Membership::read(status)
+        let former = status
+            .membership()
             .into_iter()
-            .flat_map(|known| known.members)
+            .flat_map(|known| &known.members)
             .filter(|member| member.role == MemberRole::Former);
         for member in former {
             let own = statuses
                 .iter()
                 .find(|(node, _)| nodes[*node].name == member.node.name);
             if let Some((node, status)) = own
-                && !status
-                    .row
-                    .as_applied()
-                    .to_node(&nodes[*peer])
-                    .all
-                    .is_nothing()
+                && !status.intent.base().to_node(&nodes[*peer]).all.is_nothing()
             {
                 found.insert(*node, nodes[*peer].name.clone());
             }
@@ -296,10 +109,10 @@ pub(crate) fn left_behind(
 pub(crate) fn list(names: &BTreeSet<NodeName>, statuses: &[&NodeStatus]) -> String {
     let members = statuses
         .iter()
-        .filter_map(|status| Membership::read(status))
-        .flat_map(|known| known.members);
+        .filter_map(|status| status.membership())
+        .flat_map(|known| &known.members);
     let targets: BTreeMap<NodeName, String> = members
-        .filter_map(|member| Some((member.node.name, member.target?)))
+        .filter_map(|member| Some((member.node.name.clone(), member.target.clone()?)))
         .collect();
     let entries: Vec<String> = names
         .iter()

@@ -19,6 +19,8 @@ pub enum LossKind {
     RefusedByJumpHost,
     /// The image of the agent's pod speaks another protocol.
     OtherProtocol,
+    /// The host has no program that runs as an agent.
+    NoAgent,
     #[default]
     Other,
 }

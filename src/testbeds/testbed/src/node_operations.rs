@@ -183,7 +183,8 @@ impl dyn Testbed + '_ {
             .enumerate()
             .map(|(from, row)| {
                 let backend = backends.get(from).copied().unwrap_or_default();
-                (from, Request::Compare { row, backend })
+                let intent = row.into();
+                (from, Request::Compare { intent, backend })
             })
             .collect();
         self.ask_some(requests, |response| match response {

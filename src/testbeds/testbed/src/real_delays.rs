@@ -10,7 +10,6 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::membership::Membership;
 use crate::port::ConnectedTestbed;
 use crate::runtime_folder::{check_entry, entry, make_root, remove_root, root};
 use crate::{MeasureOptions, TestbedError};
@@ -108,7 +107,7 @@ impl RealDelays {
     /// Returns what [`record`](Self::record) has stored for the hosts with these `statuses`.
     pub fn recorded(testbed: &ConnectedTestbed, statuses: &[NodeStatus]) -> Self {
         let nodes = testbed.nodes();
-        let stored: Vec<_> = statuses.iter().map(Membership::read).collect();
+        let stored: Vec<_> = statuses.iter().map(NodeStatus::membership).collect();
         let baseline = |from: usize, to: usize| {
             stored[from]
                 .as_ref()?
@@ -194,11 +193,11 @@ fn paths(nodes: usize) -> impl Iterator<Item = (usize, usize)> {
 fn unmeasured_paths(nodes: &[Node], statuses: &[Result<NodeStatus, String>]) -> PathBaselines {
     let stored: Vec<_> = statuses
         .iter()
-        .map(|status| Membership::read(status.as_ref().ok()?))
+        .map(|status| status.as_ref().ok()?.membership())
         .collect();
     let is_plain = |from: usize, to: usize| {
         statuses[from].as_ref().is_ok_and(|status| {
-            status.replay.is_none() && status.row.to_node(&nodes[to]).pings().is_nothing()
+            status.replay.is_none() && status.row().to_node(&nodes[to]).pings().is_nothing()
         })
     };
     let is_known = |from: usize, to: usize| {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::node_operations::failure_of;
 use super::{OperationError, Testbed, TestbedError};
+use longhaul_agent::intent::NodeIntent;
 use longhaul_agent::protocol::{
     ReplayRequest, ReplayResumption, ReplayState, ReplayStep, Request, Response,
 };
@@ -13,7 +14,7 @@ use longhaul_core::units::nanos;
 use longhaul_measure::NodeClocks;
 use longhaul_network::intended::{NameScope, Rules};
 use longhaul_network::timeline::Timeline;
-use longhaul_shaping::{Backend, BackendChoice, RowChange};
+use longhaul_shaping::{Backend, BackendChoice, Row};
 
 /// Maximum number of attempts to start a replay, in case nodes miss the start time.
 const ATTEMPTS: u32 = 3;
@@ -92,13 +93,7 @@ impl dyn Testbed + '_ {
         backends: &[BackendChoice],
     ) -> Vec<ReplayRequest> {
         let requests = (0..self.nodes().len()).map(|from| {
-            let mut changes = timeline.row_changes(self.nodes(), from).peekable();
-            if *rules != Rules::default()
-                && let Some(RowChange::Whole(row)) = changes.peek_mut()
-            {
-                row.rules = Some(rules.for_replay(scope, from).into());
-            }
-
+            let changes = timeline.row_changes(self.nodes(), from);
             let steps = timeline.steps().iter().zip(changes);
             ReplayRequest {
                 name: name.to_owned(),
@@ -109,6 +104,7 @@ impl dyn Testbed + '_ {
                         change,
                     })
                     .collect(),
+                intent: NodeIntent::new(Row::default(), rules.for_node(scope, from)).into(),
                 pace: timeline.pace(),
                 backend: backends.get(from).copied().unwrap_or_default(),
             }

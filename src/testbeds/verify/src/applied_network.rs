@@ -16,7 +16,7 @@ pub fn applied_matrix(
     nodes: &[Node],
     statuses: &[NodeStatus],
 ) -> Result<DelayMatrix, TestbedError> {
-    let rows: Vec<Row> = statuses.iter().map(|status| status.row.clone()).collect();
+    let rows: Vec<Row> = statuses.iter().map(|status| status.row().clone()).collect();
     Row::to_matrix(nodes, &rows)
         .map_err(|error| format!("cannot combine the nodes' delays into a matrix: {error}").into())
 }
@@ -47,13 +47,13 @@ pub(super) fn applied_network(
     for (from, to) in applied.paths() {
         let address = nodes.get(to).and_then(|node| node.address(ipv6));
         network.paths[from * count + to] = match address.zip(statuses.get(from)) {
-            Some((address, status)) => intent_toward(&status.row, address),
+            Some((address, status)) => intent_toward(status.row(), address),
             None => PathImpairments::all(Impairment::delay(applied.delay(from, to))),
         };
     }
     for (node, status) in statuses.iter().enumerate() {
-        network.topology = network.topology.or_else(|| status.row.topology.clone());
-        if let Some(downlink) = &status.row.downlink {
+        network.topology = network.topology.or_else(|| status.row().topology.clone());
+        if let Some(downlink) = &status.row().downlink {
             network.downlinks.insert(node, downlink.link);
         }
     }

@@ -103,9 +103,9 @@ impl LiveMeasurement {
 pub fn lacks_delays(statuses: &[NodeStatus]) -> bool {
     statuses.iter().all(|status| {
         // `partition`, `heal` and `set` start a backend even if no matrix is applied.
-        let row = &status.row;
-        let has_only_rules = row.rules.is_some()
-            && row.as_applied().paths.is_empty()
+        let row = status.row();
+        let has_only_rules = !status.intent.rules().is_unset()
+            && status.intent.base().paths.is_empty()
             && row
                 .paths
                 .iter()
@@ -320,7 +320,7 @@ fn have_rows_changed(before: &TestbedStatus, after: &TestbedStatus) -> bool {
     answers.any(|(before, after)| {
         before
             .zip(after)
-            .is_some_and(|(old, new)| old.row != new.row)
+            .is_some_and(|(old, new)| old.intent != new.intent)
     })
 }
 

@@ -38,7 +38,7 @@ fn current_rows(testbed: &mut dyn Testbed) -> Result<Vec<Option<Row>>, TestbedEr
     Ok(testbed
         .statuses()?
         .into_iter()
-        .map(|status| Some(status.ok()?.row))
+        .map(|status| Some(status.ok()?.row().clone()))
         .collect())
 }
 
@@ -56,7 +56,7 @@ pub(super) fn check(
     let rows: Vec<Option<Row>> = match status {
         Some(status) => status
             .answers()
-            .map(|answer| Some(answer?.row.clone()))
+            .map(|answer| Some(answer?.row().clone()))
             .collect(),
         None => current_rows(testbed)?,
     };

@@ -89,7 +89,7 @@ fn differences(
         }
         // A node that does not answer fails by itself, and its peers need not delay it.
         for &to in status.silent.keys() {
-            let actual = status.statuses[from].row.to_node(&nodes[to]);
+            let actual = status.statuses[from].row().to_node(&nodes[to]);
             row.set_to_node(&nodes, (from, to), &actual);
         }
     }
@@ -128,6 +128,7 @@ fn backends(status: &TestbedStatus) -> Vec<(usize, ApplyOutcome)> {
                 backend: status.backend?,
                 reason: "it was in use already".to_owned(),
                 has_caveats: false,
+                leak: None,
                 operations: 0,
             };
             Some((node, outcome))

@@ -6,6 +6,7 @@ use super::{
     MANY_NODES, MeasurementListener, MeasurementOutcome, VerificationInput, check_large,
     check_links, check_rates, in_turns, pace, rates_take,
 };
+use longhaul_agent::intent::NodeIntent;
 use longhaul_agent::protocol::ApplyOutcome;
 use longhaul_core::message::Message;
 use longhaul_core::topology::NodeIndex;
@@ -309,6 +310,6 @@ pub fn apply_intended(
     testbed.check_size(intended.matrix().len())?;
     let rows: Vec<Row> = intended.to_rows(testbed.nodes());
     let scope = NameScope::new(testbed.nodes(), intended.regions());
-    let rows = Rules::for_file(intended, &scope).rows(&scope, &rows);
-    Ok(testbed.apply(rows, backends)?)
+    let intents = NodeIntent::for_all(rows, &Rules::for_file(intended, &scope), &scope);
+    Ok(testbed.apply(intents, backends)?)
 }

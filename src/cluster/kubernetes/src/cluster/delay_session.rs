@@ -6,19 +6,20 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, bail};
 use longhaul_agent::hold_request;
+use longhaul_agent::intent::NodeIntent;
 use longhaul_agent::protocol::{NodeStatus, ReplayPhase, ReplayProgress, ReplayResumption};
 use longhaul_agent_client::inventory::{Host, InterfaceChoice};
 use longhaul_agent_client::{HostTestbed, RemoteShell};
 use longhaul_core::units::{Rtt, Span};
 use longhaul_measure::{IcmpProber, ProbeError, Prober, StopSignal, percentile};
-use longhaul_shaping::{Backend, BackendChoice, Row};
+use longhaul_shaping::{Backend, BackendChoice, Row, RowPath};
 use longhaul_tc::netlink::{Connection, route_lookup};
 use longhaul_testbed::{Sessions, Testbed};
 
 use super::measurement_status::round_trips;
 use super::measuring_agent::order;
 use crate::delay_verification::{PingTarget, VerificationOutcome, judge, peers};
-use crate::node_timeline::{row_at, unix_nanos};
+use crate::node_timeline::{intent_at, unix_nanos};
 use crate::testbeds::{host, inventory};
 
 /// Number of pings sent to each peer when verifying the delays.
@@ -58,7 +59,7 @@ struct AppliedDelays {
 
 #[derive(PartialEq, Eq)]
 enum DelayPlan {
-    Fixed(Box<Row>, BackendChoice),
+    Fixed(Box<NodeIntent>, BackendChoice),
     Timeline(Box<ReplayResumption>),
 }
 
@@ -67,10 +68,10 @@ impl AppliedDelays {
     fn status(&mut self) -> Option<NodeStatus> {
         let status = self.hosts.statuses().ok()?.pop()?.ok()?;
         let is_own = match &self.plan {
-            DelayPlan::Fixed(row, _) => {
+            DelayPlan::Fixed(intent, _) => {
                 status.backend.is_some()
                     && status.replay.is_none()
-                    && (status.row == **row || differs_by_expiry(row, &status.row))
+                    && (status.intent == **intent || differs_by_expiry(intent, &status.intent))
             }
             DelayPlan::Timeline(replay) => status.replay.as_ref().is_some_and(|progress| {
                 progress.name == replay.order.name && progress.phase != ReplayPhase::Stopped
@@ -94,13 +95,10 @@ impl AppliedDelays {
 }
 
 /// Returns `true` if the agent can have derived `current` from `sent` by ending temporary rules.
-fn differs_by_expiry(sent: &Row, current: &Row) -> bool {
-    let (Some(before), Some(after)) = (&sent.rules, &current.rules) else {
-        return false;
-    };
-    before.schedule.is_some()
-        && before.version == after.version
-        && sent.as_applied().paths == current.as_applied().paths
+fn differs_by_expiry(sent: &NodeIntent, current: &NodeIntent) -> bool {
+    sent.rules().next_expiry().is_some()
+        && sent.rules().version() == current.rules().version()
+        && sent.base().paths == current.base().paths
 }
 
 impl DelaySession {
@@ -114,20 +112,18 @@ impl DelaySession {
         }
     }
 
-    /// Applies the outgoing impairments in `row` unless they are already applied. Returns the
+    /// Applies `intent` unless it is already applied. Returns the
     /// backend in use, or `None` for a node with no paths to impair. A pod without paths keeps its
     /// session, so that it counts as delayed.
     pub(super) fn hold(
         &mut self,
-        row: &Row,
+        intent: &NodeIntent,
         choice: BackendChoice,
     ) -> anyhow::Result<Option<Backend>> {
-        let has_own_rules = row
-            .rules
-            .as_ref()
-            .is_some_and(|rules| rules.schedule.is_some());
-        let has_paths = !row.paths.is_empty() || !row.as_applied().paths.is_empty();
-        if !has_paths && !has_own_rules && self.pod.is_none() {
+        let has_own_rules =
+            intent.rules().next_expiry().is_some() || !intent.node_rules().rejections().is_empty();
+        let all_paths = [&intent.row().paths[..], &intent.base().paths].concat();
+        if all_paths.is_empty() && !has_own_rules && self.pod.is_none() {
             self.release();
             return Ok(None);
         }
@@ -135,15 +131,15 @@ impl DelaySession {
             self.applied = None;
         }
 
-        let plan = DelayPlan::Fixed(Box::new(row.clone()), choice);
+        let plan = DelayPlan::Fixed(Box::new(intent.clone()), choice);
         if let Some(applied) = &self.applied
             && applied.plan == plan
         {
             return Ok(Some(applied.backend));
         }
 
-        let mut hosts = self.take_connection(row)?;
-        let applied = hosts.apply(vec![row.clone()], &[choice])?;
+        let mut hosts = self.take_connection(&all_paths)?;
+        let applied = hosts.apply(vec![intent.clone()], &[choice])?;
         let backend = applied.first().context(NO_ANSWER)?.backend;
         self.applied = Some(AppliedDelays {
             hosts,
@@ -175,12 +171,12 @@ impl DelaySession {
         self.out_of_step_since = None;
 
         let now = SystemTime::now();
-        let mut all_paths = row_at(replay, now)?;
+        let mut all_paths = intent_at(replay, now).row().paths.clone();
         for step in replay.order.steps.iter() {
-            all_paths.paths.extend_from_slice(&step.change.row().paths);
+            all_paths.extend_from_slice(&step.change.row().paths);
         }
         // Earlier delays must not last until the first step.
-        if all_paths.paths.is_empty()
+        if all_paths.is_empty()
             || replay
                 .order
                 .latest(replay.start_realtime_ns, unix_nanos(now))
@@ -188,7 +184,7 @@ impl DelaySession {
         {
             self.release();
         }
-        if all_paths.paths.is_empty() {
+        if all_paths.is_empty() {
             return Ok(None);
         }
 
@@ -205,11 +201,11 @@ impl DelaySession {
         Ok(Some(backend))
     }
 
-    /// Returns the session of the applied delays, or else a new one for the paths of `row`.
-    fn take_connection(&mut self, row: &Row) -> anyhow::Result<Box<dyn Testbed>> {
+    /// Returns the session of the applied delays, or else a new one for these `paths`.
+    fn take_connection(&mut self, paths: &[RowPath]) -> anyhow::Result<Box<dyn Testbed>> {
         Ok(match self.applied.take() {
             Some(applied) => applied.hosts,
-            None => Box::new(self.connect(row)?),
+            None => Box::new(self.connect(paths)?),
         })
     }
 
@@ -254,11 +250,11 @@ impl DelaySession {
 
     /// Opens a session with the agent for the pod or, for a node, for the network interface that
     /// leads to the other nodes.
-    fn connect(&self, row: &Row) -> anyhow::Result<HostTestbed> {
+    fn connect(&self, paths: &[RowPath]) -> anyhow::Result<HostTestbed> {
         let host = Host {
             interface: match self.pod {
                 Some(_) => InterfaceChoice::Auto,
-                None => InterfaceChoice::Named(interface_toward(row)?),
+                None => InterfaceChoice::Named(interface_toward(paths)?),
             },
             pod: self.pod,
             ..host(&self.name, &self.name, Vec::from_iter(self.pod))?
@@ -293,10 +289,10 @@ impl DelaySession {
             return Row::default();
         };
         match (applied.status(), &applied.plan) {
-            (Some(status), _) => status.row,
-            (None, DelayPlan::Fixed(row, _)) => Row::clone(row),
+            (Some(status), _) => status.row().clone(),
+            (None, DelayPlan::Fixed(intent, _)) => intent.row().clone(),
             (None, DelayPlan::Timeline(replay)) => {
-                row_at(replay, SystemTime::now()).unwrap_or_default()
+                intent_at(replay, SystemTime::now()).row().clone()
             }
         }
     }
@@ -333,11 +329,9 @@ impl DelaySession {
     }
 }
 
-fn interface_toward(row: &Row) -> anyhow::Result<String> {
-    let toward: BTreeSet<IpAddr> = row
-        .paths
+fn interface_toward(paths: &[RowPath]) -> anyhow::Result<String> {
+    let toward: BTreeSet<IpAddr> = paths
         .iter()
-        .chain(&row.as_applied().paths)
         .flat_map(|path| &path.selectors)
         .filter(|selector| selector.prefix.prefix_len() == selector.prefix.max_prefix_len())
         .map(|selector| selector.prefix.addr())

@@ -7,7 +7,7 @@ use kube::api::DynamicObject;
 use kube::{Api, Client, ResourceExt};
 use longhaul_agent::hold_request;
 use longhaul_agent::protocol::ReplayResumption;
-use longhaul_network::intended::{Expiry, Rules};
+use longhaul_network::intended::Expiry;
 use longhaul_shaping::Row;
 use longhaul_shaping::RowPath;
 use serde_json::json;
@@ -118,17 +118,17 @@ impl DesiredState {
 
     /// Returns the first end of a rule after `now`.
     fn next_rule_end(&self, now: SystemTime) -> Option<SystemTime> {
-        let Ok(ValidatedSpec::Delay(row, ..)) = self.task(now) else {
+        let Ok(ValidatedSpec::Delay(intent, ..)) = self.task(now) else {
             return None;
         };
-        let mut rules = Rules::newest([&row]).ok()?;
+        let mut rules = intent.rules().clone();
         rules.expire(Expiry::at(now), None);
         rules.next_expiry().map(Expiry::time)
     }
 
     /// Returns the parts of the spec that decide the delays at `now`. Its expiry is none of them.
     fn content(&self, now: SystemTime) -> Option<DelayContent> {
-        let Ok(ValidatedSpec::Delay(row, ..)) = self.task(now) else {
+        let Ok(ValidatedSpec::Delay(intent, ..)) = self.task(now) else {
             return None;
         };
         let timeline = self.spec.as_ref().ok()?.timeline.clone();
@@ -136,7 +136,7 @@ impl DesiredState {
             paths: if timeline.is_some() {
                 Vec::new()
             } else {
-                row.paths
+                intent.row().paths.clone()
             },
             timeline,
             next_rule_end: self.next_rule_end(now),
@@ -338,8 +338,8 @@ impl<'a> NodeDelaysReconciler<'a> {
     }
 
     async fn apply(&mut self, desired: &DesiredState) -> DelayState {
-        let (row, choice) = match desired.task(SystemTime::now()) {
-            Ok(ValidatedSpec::Delay(row, choice, _)) => (row, choice),
+        let (intent, choice) = match desired.task(SystemTime::now()) {
+            Ok(ValidatedSpec::Delay(intent, choice, _)) => (intent, choice),
             other => {
                 self.session.release();
                 self.interrupted_since = None;
@@ -363,7 +363,7 @@ impl<'a> NodeDelaysReconciler<'a> {
 
         let applied = match &desired.replay {
             Some(replay) => self.session.replay(replay),
-            None => self.session.hold(&row, choice),
+            None => self.session.hold(&intent, choice),
         };
         match applied {
             Ok(backend) => {

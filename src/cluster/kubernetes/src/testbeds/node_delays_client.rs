@@ -12,9 +12,10 @@ use crate::spec_parsing::parse_spec;
 use crate::{
     DELAYS_KIND, DELAYS_PLURAL, GROUP, NodeDelaysSpec, UnvalidatedNodeDelays, VERSION, instant,
 };
+use longhaul_agent::intent::NodeIntent;
 use longhaul_core::message::results;
 use longhaul_core::topology::Node;
-use longhaul_shaping::{Backend, BackendChoice, Row, RowPath};
+use longhaul_shaping::{Backend, BackendChoice, RowPath};
 use longhaul_testbed::port::{DelayExpiry, OperationReport};
 use longhaul_testbed::{ErrorKind, TestbedError};
 
@@ -190,14 +191,14 @@ pub(super) const fn backend_choice(backend: Option<Backend>) -> BackendChoice {
     }
 }
 
-/// Returns the spec for each node's row and backend, without an end.
+/// Returns the spec for each node's intent and backend, without an end.
 pub(super) fn row_specs(
     nodes: &[Node],
-    rows: impl Iterator<Item = (Row, BackendChoice)>,
+    rows: impl Iterator<Item = (impl Into<NodeIntent>, BackendChoice)>,
 ) -> impl Iterator<Item = NodeDelaysSpec> {
     rows.map(|(row, backend)| NodeDelaysSpec {
         backend,
-        ..NodeDelaysSpec::from_row(&row, |path| receiver(nodes, path))
+        ..NodeDelaysSpec::from_intent(row.into(), |path| receiver(nodes, path))
     })
 }
 

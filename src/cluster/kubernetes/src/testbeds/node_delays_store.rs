@@ -1,6 +1,6 @@
-//! [`NodeDelaysStore`]: the rows and rules in `NodeDelays` objects.
+//! [`NodeDelaysStore`]: the intents in `NodeDelays` objects.
 //!
-//! Each object holds a copy of the rules: in its node's whole row, or beside its timeline.
+//! Each object holds a copy of the rules: beside its node's row, or beside its timeline.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
@@ -11,10 +11,11 @@ use super::delay_objects::{DelayObjects, name_of, write_all};
 use super::node_delays_client::receiver;
 use crate::delay_lifetime::set_end;
 use crate::{NodeDelaysSpec, UnvalidatedNodeDelays, ValidatedSpec};
+use longhaul_agent::intent::NodeIntent;
 use longhaul_agent::protocol::{NodeStatus, ReplayPhase, ReplayProgress};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_network::intended::Expiry;
-use longhaul_shaping::{Backend, BackendChoice, Row};
+use longhaul_shaping::{Backend, BackendChoice};
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::DelayExpiry;
 use longhaul_testbed::transaction::{
@@ -39,38 +40,30 @@ impl<'a> NodeDelaysStore<'a> {
         }
     }
 
-    /// Returns the object of `node` with this row. A new `end` replaces its whole spec.
-    fn with_row(
+    /// Returns the object of `node` with this intent. A new `end` replaces its whole spec.
+    fn with_intent(
         &self,
         node: NodeIndex,
-        (row, backend): (Row, BackendChoice),
+        (intent, backend): (NodeIntent, BackendChoice),
         end: Option<SystemTime>,
     ) -> Value {
         let mut object = self.objects[node].clone();
+        let spec_for = |intent| NodeDelaysSpec::from_intent(intent, |it| receiver(self.nodes, it));
         if let Some(end) = end {
             object["spec"] = json!(NodeDelaysSpec {
                 backend,
-                ..self.spec_of(row)
+                ..spec_for(intent)
             });
             set_end(&mut object, DelayExpiry::Until(end));
-        } else if row.has_replay_rules() {
-            object["spec"]["timeline"]["rules"] = json!(row.rules);
-        } else if let Some(spec) = object["spec"].as_object_mut() {
-            spec.insert("row".to_owned(), json!(row));
-            spec.retain(|field, _| field != "paths" && field != "except");
+        } else if intent.follows_timeline {
+            object["spec"]["timeline"]["rules"] = json!(intent.node_rules());
+        } else if let Some(spec) = object["spec"].as_object_mut()
+            && let Value::Object(delays) = json!(spec_for(intent))
+        {
+            spec.retain(|field, _| !["paths", "except", "row"].contains(&field.as_str()));
+            spec.extend(delays);
         }
         object
-    }
-
-    /// Prefers the readable form of a spec, which cannot hold rules.
-    fn spec_of(&self, row: Row) -> NodeDelaysSpec {
-        if row.rules.as_ref().is_some_and(|rules| rules.version > 0) {
-            return NodeDelaysSpec {
-                row: Some(row),
-                ..NodeDelaysSpec::default()
-            };
-        }
-        NodeDelaysSpec::from_row(&row, |path| receiver(self.nodes, path))
     }
 }
 
@@ -111,7 +104,7 @@ impl RuleStore for NodeDelaysStore<'_> {
         // Only a refresh writes the object of a node without delays, and it is never rolled back.
         let rows = update.nodes.into_iter();
         let (nodes, wanted): (Vec<NodeIndex>, Vec<Value>) = rows
-            .filter_map(|(node, row)| Some((node, self.with_row(node, row?, end))))
+            .filter_map(|(node, row)| Some((node, self.with_intent(node, row?, end))))
             .filter(|(node, object)| *object != self.objects[*node])
             .unzip();
 
@@ -146,7 +139,7 @@ fn status_of(object: &Value, now: SystemTime) -> Option<NodeStatus> {
         .ok()?
         .spec
         .ok()?;
-    let ValidatedSpec::Delay(row, choice, _) = spec.task(now).ok()? else {
+    let ValidatedSpec::Delay(intent, choice, _) = spec.task(now).ok()? else {
         return None;
     };
     Some(NodeStatus {
@@ -155,7 +148,7 @@ fn status_of(object: &Value, now: SystemTime) -> Option<NodeStatus> {
             _ => Backend::Userspace,
         }),
         is_backend_automatic: choice == BackendChoice::Auto,
-        row,
+        intent,
         replay: spec.timeline.map(|timeline| ReplayProgress {
             name: timeline.name,
             phase: ReplayPhase::Running,

@@ -123,9 +123,9 @@ impl PodTestbedAdapter {
         outcome.notes.extend(notes);
 
         let has_earlier_rules = outcome
-            .rows
+            .intents
             .iter()
-            .any(|(before, _)| before.applied.is_some());
+            .any(|(before, _)| before.differs_from_base());
         if has_earlier_rules && outcome.rules.next_expiry().is_some() {
             outcome.notes.push(
                 "when a rule ends, the others briefly miss cluster IPs; `apply --for` avoids that"
@@ -314,7 +314,7 @@ impl TestbedAdapter for PodTestbedAdapter {
         if change.cuts() && !change.selects_ports() {
             let statuses = testbed.statuses()?.into_iter();
             let rows: Vec<Row> = statuses
-                .map(|status| status.unwrap_or_default().row)
+                .map(|status| status.unwrap_or_default().row().clone())
                 .collect();
             match self.selection.frontends() {
                 Ok(services) => {

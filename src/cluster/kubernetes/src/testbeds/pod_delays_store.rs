@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::delay_objects::{DelayObjects, name_of, write_all};
 use crate::RegionPod;
 use crate::pod_delays_validation::ValidatedPodDelays;
+use longhaul_agent::intent::NodeIntent;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_network::intended::{Expiry, NameScope, RuleChange, Rules};
 use longhaul_shaping::{Backend, Row};
@@ -95,7 +96,7 @@ impl<'a> PodDelaysStore<'a> {
         {
             spec.remove("overrides");
         }
-        if *rules != Rules::default() {
+        if !rules.is_unset() {
             spec["rules"] = json!(json!(rules).to_string());
         } else if let Some(spec) = spec.as_object_mut() {
             spec.remove("rules");
@@ -127,13 +128,16 @@ impl RuleStore for PodDelaysStore<'_> {
         let network = task.network(self.pods);
         let table = task.delays.network(self.pods);
         let statuses = (0..nodes.len()).map(|from| {
-            let mut row = task.rules.row(&scope, from, &network.row(nodes, from));
+            let rules = task.rules.for_node(&scope, from);
+            let mut intent = NodeIntent::new(network.row(nodes, from), rules.clone());
             if self.clearing == Clearing::AllPaths {
-                row = row.remembering(&table.row(nodes, from), nodes);
+                let row = intent.row().clone();
+                intent = NodeIntent::new(table.row(nodes, from), rules);
+                intent.set_row(row);
             }
             NodeStatus {
                 backend: Some(Backend::Userspace),
-                row,
+                intent,
                 ..NodeStatus::default()
             }
         });
@@ -149,7 +153,7 @@ impl RuleStore for PodDelaysStore<'_> {
 
     fn write(&mut self, update: NetworkUpdate<'_>) -> Result<WriteReport, TestbedError> {
         let rows = update.nodes.iter().filter_map(|(_, state)| state.as_ref());
-        refuse_links(rows.map(|(row, _)| row))?;
+        refuse_links(rows.map(|(intent, _)| intent.row()))?;
         let rules = update.rules.cloned().unwrap_or_default();
 
         let mut wanted = self.object.clone();
@@ -236,11 +240,11 @@ mod tests {
 
         let mut store = PodDelaysStore::new(object, &pods, None).for_change(&change);
         let outcome = commit(&mut store, &edit).map_err(|error| error.kind())?;
-        let (before, now) = &outcome.rows[0];
-        let [before, now] = [before, now].map(|row| row.pings_to(pods[1].addresses[0]));
+        let (before, now) = &outcome.intents[0];
+        let [before, now] = [before, now].map(|intent| intent.row().pings_to(pods[1].addresses[0]));
 
-        let (_, stored) = &validated(object).unwrap().rows(&pods, &[], |_| true)[0];
-        assert_eq!(stored.pings_to(pods[1].addresses[0]), now);
+        let (_, stored) = &validated(object).unwrap().intents(&pods, &[], |_| true)[0];
+        assert_eq!(stored.row().pings_to(pods[1].addresses[0]), now);
         Ok(format!("{before} to {now}"))
     }
 

@@ -294,7 +294,10 @@ impl BenchLab {
     /// Applies the impairments in `row` to the first node and returns the number of kernel writes.
     pub(super) fn apply_row(&mut self, row: Row, backend: Backend) -> anyhow::Result<usize> {
         let backend = asking_for(backend);
-        let request = Request::Apply { row, backend };
+        let request = Request::Apply {
+            intent: row.into(),
+            backend,
+        };
         let answer = self.lab.ask(vec![(0, request)])?.pop();
         match answer.context("the node did not answer")? {
             Ok(Response::Applied(applied)) => Ok(applied.operations),

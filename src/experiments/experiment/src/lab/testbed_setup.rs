@@ -12,6 +12,7 @@ use super::testbed_health::EmulationCounters;
 use crate::time_scale::TimeScale;
 use longhaul_agent::awake::AwakeGuard;
 use longhaul_agent::entry_points::lab_environment;
+use longhaul_agent::matrix_owner::MatrixOwner;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::terminal;
 use longhaul_core::units::{Delay, Span};
@@ -25,7 +26,6 @@ use longhaul_report::verdict_text::summary_line;
 use longhaul_shaping::{Backend, BackendChoice, Impairment};
 use longhaul_testbed::MeasureOptions;
 use longhaul_testbed::effective_tcp::EffectiveTcpSettings;
-use longhaul_testbed::ownership::MatrixOwner;
 use longhaul_testbed::port::{ConnectedTestbed, ProgramLauncher, TrialNodes, this_command};
 use longhaul_verify::{
     MeasurementListener, MeasurementOutcome, VerifyOutcome, VerifySettings, verify,
@@ -253,14 +253,14 @@ impl PreparedTestbed {
     fn note(&mut self, statuses: &[NodeStatus]) {
         for status in statuses {
             if status
-                .row
+                .row()
                 .paths
                 .iter()
                 .any(|path| loses_segments(&path.impairment, status.backend))
             {
                 self.trial_caveats.insert(SEGMENT_LOSS);
             }
-            if status.row.applied.is_some() {
+            if status.intent.differs_from_base() {
                 self.trial_caveats.insert(CHANGED_BY_SET);
                 self.changed = true;
             }

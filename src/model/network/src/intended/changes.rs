@@ -1,6 +1,7 @@
 //! [`NetworkChanges`]: what differs between two states of a network. Every command that changes one
 //! reports this.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 
@@ -41,22 +42,19 @@ impl From<NetworkImpairments> for NetworkState {
 }
 
 impl NetworkState {
-    /// Reads the state from the rows of the nodes of `scope`.
-    pub fn from_rows(scope: &NameScope, rows: &[Row]) -> Self {
-        let rules = Rules::newest(rows).unwrap_or_default();
+    /// Reads the state from the base and the row of each node of `scope` that has any.
+    pub fn new(scope: &NameScope, rules: &Rules, nodes: &[Option<[&Row; 2]>]) -> Self {
         let cut: BTreeSet<NodePair> = rules.cut_paths(scope).into_iter().collect();
-        let network = if cut.is_empty() && !rules.has_port_filters() {
-            network_of(scope, rows)
-        } else {
-            let mut uncut = rules.without_partitions().rows(scope, rows);
-            for (uncut, row) in uncut.iter_mut().zip(rows) {
-                // A node that did not answer has an empty row, whatever the rules say.
-                if *row == Row::default() {
-                    *uncut = Row::default();
-                }
-            }
-            network_of(scope, &uncut)
-        };
+        let uncut = rules.has_partitions().then(|| rules.without_partitions());
+        let rows = nodes
+            .iter()
+            .enumerate()
+            .map(|(from, node)| match (node, &uncut) {
+                (None, _) => Cow::Owned(Row::default()),
+                (Some([base, _]), Some(uncut)) => Cow::Owned(uncut.row(scope, from, base)),
+                (Some([_, row]), None) => Cow::Borrowed(*row),
+            });
+        let network = network_of(scope, &rows.collect::<Vec<_>>());
         Self {
             network,
             cut,
@@ -90,7 +88,7 @@ impl NetworkState {
     }
 }
 
-fn network_of(scope: &NameScope, rows: &[Row]) -> NetworkImpairments {
+fn network_of(scope: &NameScope, rows: &[Cow<'_, Row>]) -> NetworkImpairments {
     let count = scope.nodes.len();
     let mut owners: HashMap<IpNet, NodeIndex> = HashMap::new();
     for (index, node) in scope.nodes.iter().enumerate() {

@@ -30,8 +30,6 @@ mod provenance;
 mod region_delay_files;
 mod region_expansion;
 mod resolved_rule;
-#[cfg(test)]
-mod row_edits;
 mod rule_field_types;
 mod rule_fields;
 mod rules;

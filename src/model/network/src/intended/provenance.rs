@@ -27,6 +27,10 @@ const LOSS_FIELDS: [&str; 5] = [
 pub(crate) struct ImpairmentProvenance {
     /// The fields that a rule for the service has set. It inherits all others from its path.
     own: BTreeSet<&'static str>,
+    /// The service of the last rule for each field, unless that rule is for all packets.
+    set_for: BTreeMap<&'static str, ProtocolPorts>,
+    /// The fields of rules for a service that later, broader rules have replaced.
+    pub(super) overridden: BTreeSet<(ProtocolPorts, &'static str)>,
     /// The burst length, which the impairment does not show if it has no loss.
     burst_length: Option<BurstLength>,
     /// The options that an otherwise unimpaired path does not show.
@@ -44,6 +48,17 @@ impl ImpairmentProvenance {
             .fields()
             .filter(|field| *field != "delay" || !is_relative)
             .collect();
+        let service = rule.service.map_or(ProtocolPorts::All, |at| at.value);
+        for field in &fields {
+            let earlier = match service {
+                ProtocolPorts::All => self.set_for.remove(field),
+                _ => self.set_for.insert(field, service),
+            };
+            let narrower = earlier.filter(|earlier| !earlier.covers(&service));
+            self.overridden
+                .extend(narrower.map(|earlier| (earlier, *field)));
+        }
+
         if rule.bursts.is_some() || rule.states.is_some() {
             self.burst_length = None;
             fields.extend(LOSS_FIELDS);

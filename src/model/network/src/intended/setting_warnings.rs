@@ -29,12 +29,32 @@ impl IntendedNetwork {
     fn setting_remarks(&self) -> Vec<String> {
         let mut notes = self.correlation_notes();
         notes.extend(self.service_rate_notes());
+        notes.extend(self.overridden_service_notes());
         notes.extend(self.protocol_number_notes());
         notes.extend(self.unused_queue_note());
         notes.extend(self.unused_burst_length_note());
         notes.extend(self.unshared_remark());
         notes.extend(self.notes_on_links());
         notes
+    }
+
+    fn overridden_service_notes(&self) -> impl Iterator<Item = String> {
+        let mut overridden: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (path, services) in &self.provenances {
+            for (service, origin) in services {
+                for key in origin.overridden.iter().filter(|(own, _)| own == service) {
+                    overridden.entry(key).or_default().push(*path);
+                }
+            }
+        }
+        overridden.into_iter().map(|((service, field), paths)| {
+            format!(
+                "a later, broader rule overrides the {} of the rule for {service} on {}; to keep \
+                 it, move that rule to the end",
+                field.replace('_', " "),
+                describe_paths(self.matrix.names(), &paths)
+            )
+        })
     }
 
     /// Returns a note for each service that is a bare number, which looks like a port.

@@ -293,6 +293,39 @@ fn service_rules_override_path() {
     );
 }
 
+#[test]
+fn later_rule_that_overrides_a_service_is_noted() {
+    for (first, second, is_noted) in [
+        ("service: 'tcp:443', loss: 0%", "loss: 1%", true),
+        (
+            "service: 'tcp:443', loss: 0%",
+            "service: tcp, loss: 1%",
+            true,
+        ),
+        (
+            "service: 'tcp:443', loss: 0%",
+            "service: udp, loss: 1%",
+            false,
+        ),
+        ("service: 'tcp:443', loss: 0%", "jitter: 1ms", false),
+        ("service: 'tcp:443', delay: 1ms", "delay: +1ms", false),
+        (
+            "service: tcp, loss: 1%",
+            "service: 'tcp:443', loss: 0%",
+            false,
+        ),
+    ] {
+        let text = format!("{HEAD}paths:\n  - {{from: a1, {first}}}\n  - {{from: a1, {second}}}\n");
+        let notes = load(&text, &[]).unwrap().notes().join("\n");
+        let note = "overrides the loss of the rule for tcp:443 on a1 → a2 and 1 more path";
+        assert_eq!(
+            [notes.contains(note), !notes.is_empty()],
+            [is_noted; 2],
+            "{text}{notes}"
+        );
+    }
+}
+
 fn node(name: &str, host: u8) -> Node {
     Node {
         name: name.parse().unwrap(),

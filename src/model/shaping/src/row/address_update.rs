@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ipnet::IpNet;
 use longhaul_core::topology::Node;
 
-use super::{Downlink, IncomingPath, PacketSelector, Row, RowPath, selectors_for};
+use super::{Downlink, PacketSelector, Row, RowPath, selectors_for};
 
 impl Row {
     /// Returns the row with each node's old addresses (`before`) replaced by its new ones (`now`).
@@ -51,26 +51,14 @@ impl Row {
                 .collect(),
             ..*downlink
         });
-        let incoming = self.incoming.as_ref().and_then(|incoming| {
-            Some(Box::new(IncomingPath {
-                senders: incoming.senders.clone(),
-                receiver: *moved(&moves, &incoming.receiver).first()?,
-                row: incoming.row.readdressed(before, now),
-            }))
-        });
         Self {
             seed: self.seed,
             topology: self.topology.clone(),
             local: self.local.clone(),
             downlink,
-            incoming,
-            rules: self.rules.clone(),
+            incoming: self.incoming.clone(),
             paths: paths.collect(),
             exclusions: moved_selectors(&moves, &self.exclusions),
-            applied: self
-                .applied
-                .as_ref()
-                .map(|row| Box::new(row.readdressed(before, now))),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{AgentLocalSettings, Row, RowPath, StoredRules, own_tables};
+use super::{AgentLocalSettings, Row, RowPath};
 use crate::{
     Downlink, Hop, IncomingPath, PacketSelector, QuantileTableError, QuantileTables, Route,
     Topology,
@@ -22,10 +22,6 @@ pub(super) struct SerializedRow {
     incoming: Option<Box<IncomingPath>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     downlink: Option<Downlink>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    applied: Option<Box<Row>>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    rules: Option<Box<StoredRules>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     seed: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -84,8 +80,6 @@ impl TryFrom<SerializedRow> for Row {
             exclusions: row.exclusions,
             incoming: row.incoming,
             downlink: row.downlink,
-            applied: row.applied,
-            rules: row.rules,
             seed: row.seed,
         })
     }
@@ -121,13 +115,15 @@ impl From<Row> for SerializedRow {
             topology: row.topology,
             hops,
             routes,
-            tables: QuantileTables::new(own_tables(&row.paths)),
+            tables: QuantileTables::new(
+                row.paths
+                    .iter()
+                    .filter_map(|path| path.impairment.own_table()),
+            ),
             paths: row.paths,
             exclusions: row.exclusions,
             incoming: row.incoming,
             downlink: row.downlink,
-            applied: row.applied,
-            rules: row.rules,
             seed: row.seed,
         }
     }

@@ -8,7 +8,6 @@ use crate::kernel_node::{sender_time, uptime};
 use crate::lease::LeaseTime;
 use crate::protocol::{Request, Response};
 use longhaul_network::intended::{Expiry, NodeRules};
-use longhaul_shaping::Row;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -66,7 +65,7 @@ impl AgentDaemon<'_> {
         if self.reconciler.desired.is_none() || self.leases.keeps_delays(now) {
             return false;
         }
-        // A worker that lacks the row does not know its rules.
+        // A worker that lacks the intent does not know its rules.
         if self.reconciler.missing().is_some() && self.postpone_end(now) {
             return false;
         }
@@ -89,10 +88,9 @@ impl AgentDaemon<'_> {
         has_rules
     }
 
-    /// Fixes the ends of the rules in a row, so that a new worker keeps to the same times.
-    pub(super) fn note_ends(&mut self, row: Option<&Row>) {
-        // The worker rejects rules that cannot be read.
-        let rules = row.and_then(|row| NodeRules::read_any(row).unwrap_or_default());
+    /// Fixes the ends of new rules, so that a new worker keeps to the same times.
+    pub(super) fn note_ends(&mut self, rules: &NodeRules) {
+        let rules = Some(rules.clone());
         let now = sender_time(self.host.settings());
         *self.host.timer() = self.host.timer().with_rules(rules, now, uptime());
     }

@@ -51,6 +51,7 @@ pub(super) struct DesiredState {
 }
 
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant)] // A keeper has only one.
 enum DesiredImpairments {
     Row(Request),
     Timeline(SavedReplay),

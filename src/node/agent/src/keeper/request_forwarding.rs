@@ -39,8 +39,6 @@ pub(super) enum RequestKind {
     /// Applies impairments to the node. Contains the whole request.
     Apply(Box<Request>),
     Clear,
-    /// Changes the settings, in preparation for a request that applies impairments.
-    Configure,
     Replay(Box<ReplayRequest>),
     /// Starts the most recently accepted timeline at this time.
     Begin(u64),
@@ -59,7 +57,6 @@ impl RequestKind {
         match request {
             Request::Apply { .. } => Self::Apply(Box::new(request.clone())),
             Request::Clear => Self::Clear,
-            Request::Configure(_) => Self::Configure,
             Request::Replay(order) => Self::Replay(Box::new(order.clone())),
             Request::BeginReplay { start_realtime_ns } => Self::Begin(*start_realtime_ns),
             Request::TakeUp(replay) => Self::TakeUp(replay.clone()),
@@ -84,10 +81,7 @@ impl PendingRequest {
         matches!(
             self,
             Self::Forwarded {
-                kind: RequestKind::Apply(_)
-                    | RequestKind::Clear
-                    | RequestKind::Configure
-                    | RequestKind::Replay(_),
+                kind: RequestKind::Apply(_) | RequestKind::Clear | RequestKind::Replay(_),
                 ..
             }
         )
@@ -162,7 +156,12 @@ impl AgentDaemon<'_> {
             return self.answer(session, id, response);
         }
 
-        match &mut request {
+        // The keeper stores the settings apart from the desired state, as a failed request may
+        // have changed them too.
+        let host = request.intent_mut().and_then(|intent| intent.host.take());
+        let host = host.map(|settings| Box::new(self.configure(*settings)));
+
+        match &request {
             Request::Detach {
                 seconds,
                 may_shorten,
@@ -177,20 +176,21 @@ impl AgentDaemon<'_> {
                 let response = self.hand_over();
                 return self.answer(session, id, response);
             }
-            Request::Configure(settings) => **settings = self.configure(std::mem::take(settings)),
-            Request::Apply { row, .. } => {
+            Request::Apply { intent, .. } => {
                 self.leases.hold(session);
-                self.note_ends(Some(row));
+                self.note_ends(intent.node_rules());
             }
             Request::Replay(order) => {
                 self.leases.hold(session);
-                // The first step carries the rules.
-                self.note_ends(order.steps.first().as_ref().map(|step| step.change.row()));
+                self.note_ends(order.intent.node_rules());
             }
             _ => {}
         }
 
         let kind = RequestKind::classify(&request);
+        if let Some(intent) = request.intent_mut() {
+            intent.host = host;
+        }
         self.send_logged(
             PendingRequest::Forwarded { session, id, kind },
             request,
@@ -326,8 +326,7 @@ impl AgentDaemon<'_> {
                 self.reconciler.extend_status(response);
                 self.add_member_status(response);
             }
-            (RequestKind::Begin(_), Some(_)) | (RequestKind::Configure | RequestKind::Other, _) => {
-            }
+            (RequestKind::Begin(_), Some(_)) | (RequestKind::Other, _) => {}
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The state that a new worker needs to resume a replay at the current time.
 
+use crate::intent::NodeIntent;
 use crate::protocol::{ReplayRequest, ReplayResumption, Request, Response};
 use longhaul_shaping::timeline::ReplayGap;
 
@@ -32,11 +33,9 @@ impl SavedReplay {
 
     /// Replaces the rules on top of the steps with those of an apply `request`.
     pub(super) fn set_rules(&mut self, mut request: Request) {
-        if let Request::Apply { row, .. } = &mut request
-            && let Some(rules) = &mut row.rules
-        {
-            self.order.steps.set_rules(Some(rules.clone()));
-            rules.scope = None;
+        if let Request::Apply { intent, .. } = &mut request {
+            intent.follows_timeline = false;
+            NodeIntent::clone_from(&mut self.order.intent, intent);
             self.previous_apply = Some(request);
         }
     }
@@ -89,13 +88,8 @@ impl SavedReplay {
         if number == 0 {
             return self.previous_apply.clone();
         }
-        let step = order.row(number);
-        let row = match order.rules().ok()? {
-            Some(overlay) => overlay.on(&step),
-            None => step,
-        };
         Some(Request::Apply {
-            row,
+            intent: order.intent.at_step(order.row(number)),
             backend: order.backend,
         })
     }
@@ -103,7 +97,7 @@ impl SavedReplay {
 
 /// Returns `true` if an apply request changes the rules of a replay instead of ending it.
 pub(super) fn continues_replay(request: &Request) -> bool {
-    matches!(request, Request::Apply { row, .. } if row.has_replay_rules())
+    matches!(request, Request::Apply { intent, .. } if intent.follows_timeline)
 }
 
 /// Extracts the scheduled time of the last step change from the response to stopping a replay.
@@ -132,13 +126,13 @@ mod tests {
 
     #[test]
     fn applied_row_depends_on_replay_time() {
-        let before = json!({ "apply": { "row": { "paths": [] }, "backend": "netem" } });
+        let before = json!({ "apply": { "intent": {}, "backend": "netem" } });
         let before: Request = from_value(before).unwrap();
         let replay = SavedReplay::new(order(), 1_000, Some(before.clone()));
         assert_eq!(replay.row(999), Some(before));
         assert_eq!(
             [1_000, 1_099, 1_100, 1_200, 9_999].map(|now| json!(replay.row(now))
-                .pointer("/apply/row/paths/0/impairment/delay")
+                .pointer("/apply/intent/base/paths/0/impairment/delay")
                 .cloned()),
             [10, 10, 20, 10, 20].map(|ms| Some(json!(ms)))
         );

@@ -10,8 +10,6 @@ use longhaul_tc::{ApplyError, TcError};
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NodeError {
     #[error(transparent)]
-    Rules(#[from] longhaul_network::intended::RuleError),
-    #[error(transparent)]
     Netlink(#[from] NetlinkError),
     #[error(transparent)]
     Tc(#[from] TcError),

@@ -7,6 +7,7 @@ mod in_flight;
 mod lab_hardware;
 mod timeline;
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use self::differences::{describe_diff, destinations};
@@ -14,6 +15,7 @@ use super::backend_selection::{BackendDecision, BackendSelector};
 use super::error::NodeError;
 use crate::central_line::DelayLineMode;
 use crate::difference::Difference;
+use crate::intent::NodeIntent;
 use crate::lab_link::LabLink;
 use crate::prober::MAY_BATCH;
 use crate::protocol::{ApplyOutcome, BackendCounters, NodeStatus, ReplayRequest, RowDiff};
@@ -25,7 +27,7 @@ use longhaul_tc::netlink::{Connection, link};
 use longhaul_tc::{self as tc, KernelTc, PreparedChange, TcError, TrafficControl};
 
 struct AppliedImpairments {
-    row: Row,
+    intent: Arc<NodeIntent>,
     mode: InstallMode,
 }
 
@@ -41,7 +43,7 @@ pub(super) type OpenTcFn = fn(&str) -> Result<KernelTc, TcError>;
 
 /// An interface and the impairments that it should have.
 ///
-/// `applied` is set only after a change has succeeded. It holds the row as requested, without a
+/// `applied` is set only after a change has succeeded. It holds the intent as requested, without a
 /// lab's extensions, and `status` compares the kernel with it. A replay fixes `replay_mode` for all
 /// steps in `accept` or `take_up`, and then calls `prepare` and `switch` for each.
 pub(super) struct ShapedInterface {
@@ -60,7 +62,7 @@ pub(super) struct ShapedInterface {
     /// True if netem's drop counters include intended losses of any row since the last clear.
     drops_unknown: bool,
     /// The step that the next `switch` applies.
-    prepared: Option<(Row, PreparedChange)>,
+    prepared: Option<(Arc<NodeIntent>, PreparedChange)>,
 }
 
 impl ShapedInterface {
@@ -90,15 +92,15 @@ impl ShapedInterface {
         self.applied.is_none() && self.prepared_device.is_empty()
     }
 
-    /// Returns the current row, and the choice of backend that it was applied with.
-    pub(super) fn applied(&self) -> Option<(Row, BackendChoice)> {
-        let AppliedImpairments { row, mode } = self.applied.as_ref()?;
+    /// Returns the current intent, and the choice of backend that it was applied with.
+    pub(super) fn applied(&self) -> Option<(Arc<NodeIntent>, BackendChoice)> {
+        let AppliedImpairments { intent, mode } = self.applied.as_ref()?;
         let choice = match mode.decision.backend {
             _ if mode.decision.is_automatic => BackendChoice::Auto,
             Backend::Netem => BackendChoice::Netem,
             Backend::Userspace => BackendChoice::Userspace,
         };
-        Some((row.clone(), choice))
+        Some((Arc::clone(intent), choice))
     }
 
     pub(super) fn abilities(&mut self) -> KernelCapabilities {
@@ -107,7 +109,8 @@ impl ShapedInterface {
             .clone()
     }
 
-    fn set_applied(&mut self, row: Row, mode: InstallMode) {
+    fn set_applied(&mut self, intent: Arc<NodeIntent>, mode: InstallMode) {
+        let row = intent.row();
         if row.has_common_queue() {
             MAY_BATCH.store(false, Ordering::Relaxed);
         }
@@ -119,7 +122,7 @@ impl ShapedInterface {
         } else {
             self.drops_unknown &= mode.decision.is_automatic;
         }
-        self.applied = Some(AppliedImpairments { row, mode });
+        self.applied = Some(AppliedImpairments { intent, mode });
     }
 
     /// Returns the impairments to install in the kernel. In a lab, `row` is extended to cover all
@@ -155,7 +158,7 @@ impl ShapedInterface {
             current: self
                 .applied
                 .as_ref()
-                .map(|last| (&last.row, &last.mode.decision)),
+                .map(|last| (last.intent.row(), &last.mode.decision)),
         };
         let mut decision = choose(&chooser)?;
         if decision.is_automatic
@@ -238,7 +241,7 @@ impl ShapedInterface {
         let abilities = self.abilities();
         match &self.applied {
             Some(last) => {
-                let row = self.extend(&last.row, &last.mode);
+                let row = self.extend(last.intent.row(), &last.mode);
                 Ok(desired(
                     &row,
                     last.mode.decision.backend,
@@ -269,7 +272,7 @@ impl ShapedInterface {
                     .differences
                     .extend(lab_hardware::unknown_hardware(&self.name, link)?);
             }
-            status.row = last.row.clone();
+            status.intent = NodeIntent::clone(&last.intent);
             let traffic = self.tc()?.traffic()?;
             let drops_unknown = self.drops_unknown && traffic.may_include_loss;
             status.lateness = traffic.lateness;
@@ -294,9 +297,10 @@ impl ShapedInterface {
 
     pub(super) fn apply(
         &mut self,
-        row: &Row,
+        intent: &Arc<NodeIntent>,
         backend: BackendChoice,
     ) -> Result<ApplyOutcome, NodeError> {
+        let row = intent.row();
         self.preflight()?;
         let mode = self.mode_for_row(row, backend)?;
         let BackendDecision {
@@ -307,23 +311,25 @@ impl ShapedInterface {
         } = mode.decision.clone();
 
         self.hand_over(row, &mode)?;
-        let operations = self.drain_before(row, &mode) + self.install(row, mode)?;
+        let operations = self.drain_before(row, &mode) + self.install(intent, mode)?;
         Ok(ApplyOutcome {
             backend,
             reason,
             has_caveats,
             operations,
+            leak: None,
         })
     }
 
-    /// Brings the kernel to `row`, and returns the number of writes.
-    fn install(&mut self, row: &Row, mode: InstallMode) -> Result<usize, NodeError> {
+    /// Brings the kernel to `intent`, and returns the number of writes.
+    fn install(&mut self, intent: &Arc<NodeIntent>, mode: InstallMode) -> Result<usize, NodeError> {
+        let row = intent.row();
         let abilities = self.abilities();
         let extended = self.extend(row, &mode);
         let outcome = self.with_links(row, &mode, |tc| {
             tc::impair(tc, &extended, mode.decision.backend, &abilities)
         })?;
-        self.set_applied(row.clone(), mode);
+        self.set_applied(Arc::clone(intent), mode);
         Ok(outcome.operations)
     }
 
@@ -342,7 +348,7 @@ impl ShapedInterface {
         let current = self.tc()?.current()?;
         let target = desired(&self.extend(row, &mode), backend, &abilities, &current)?;
         let wanted = self.wanted(&current)?;
-        let before = self.applied.as_ref().map(|last| last.row.clone());
+        let before = self.applied.as_ref().map(|last| last.intent.row().clone());
         let destinations = destinations(before.as_ref().unwrap_or(&Row::default()), row);
         Ok(RowDiff {
             backend,

@@ -25,6 +25,7 @@ pub(crate) use self::rule_timer::RuleTimer;
 use self::rule_timer::Uptime;
 use crate::difference::Difference;
 use crate::host_protocol::{HostSettings, ROUTED_INTERFACES};
+use crate::intent::NodeIntent;
 use crate::lab_link::LabLink;
 use crate::protocol::{
     ApplyOutcome, InterfaceInfo, NodeStatus, ReplayPhase, ReplayRequest, ReplayResumption,
@@ -130,7 +131,7 @@ impl KernelNode {
 
     pub(crate) fn with_settings(mut self, settings: HostSettings, timer: &RuleTimer) -> Self {
         self.timer.clone_from(timer);
-        // The rules come with the row.
+        // The rules come with the intent.
         self.timer.rules = None;
         self.kernel().settings = settings;
         self
@@ -144,52 +145,56 @@ impl KernelNode {
 
     fn accept_timeline(&mut self, order: ReplayRequest) -> Result<Response, NodeError> {
         let response = self.kernel().accept(&order)?;
-        self.adopt(self.timer_for(order.rules()?))?;
+        self.adopt(self.timer_for(order.intent.node_rules()))?;
         self.replay.accept(order);
         Ok(response)
     }
 
-    fn timer_for(&self, rules: Option<NodeRules>) -> RuleTimer {
-        self.timer
-            .with_rules(rules, sender_time(&self.kernel().settings), uptime())
+    fn timer_for(&self, rules: &NodeRules) -> RuleTimer {
+        self.timer.with_rules(
+            Some(rules.clone()),
+            sender_time(&self.kernel().settings),
+            uptime(),
+        )
     }
 
-    /// Takes over new rules, and enforces those that need the firewall.
-    fn adopt(&mut self, timer: RuleTimer) -> Result<(), NodeError> {
+    /// Takes over new rules, and enforces those that need the firewall. Describes the packets that
+    /// still cross a partition.
+    fn adopt(&mut self, timer: RuleTimer) -> Result<Option<String>, NodeError> {
         let wanted = timer.rules.as_ref().map(NodeRules::rejections);
         self.timer = timer;
 
         let kernel = lock(&self.kernel);
-        if let Err(error) = self
+        let cuts = self
             .cuts
-            .switch(self.timer.rules.as_ref(), &kernel.settings.link_local)
-        {
-            tracing::warn!(
+            .switch(self.timer.rules.as_ref(), &kernel.settings.link_local);
+        let leak = cuts.err().map(|error| {
+            format!(
                 "multicast, broadcast and link-local packets cross the partition, as cutting them \
                  needs Linux 5.12 with nftables: {error}"
-            );
-        }
+            )
+        });
         let surroundings = NodeSurroundings {
             link: kernel.link(),
             control: &kernel.settings.control,
         };
         self.rejections
-            .switch(wanted.unwrap_or_default(), surroundings)
+            .switch(wanted.unwrap_or_default(), surroundings)?;
+        Ok(leak)
     }
 
-    /// Applies `row`, and ends any replay.
+    /// Applies `intent`, and ends any replay.
     fn apply_fixed(
         &mut self,
-        row: &Row,
+        intent: NodeIntent,
         backend: BackendChoice,
     ) -> Result<ApplyOutcome, NodeError> {
         let phase = self.replay.progress().map(|progress| progress.phase);
         self.replay.stop();
-        let applied = self.kernel().apply(row, backend)?;
         // A change of the rules leaves the last step as the base, and its command may still ask for
         // it.
-        let keeps_base = phase == Some(ReplayPhase::Finished)
-            && row.rules.as_ref().is_some_and(|rules| rules.version > 0);
+        let keeps_base = phase == Some(ReplayPhase::Finished) && intent.rules().version() > 0;
+        let applied = self.kernel().apply(intent, backend)?;
         if !keeps_base {
             self.replay.forget();
         }
@@ -203,18 +208,18 @@ impl KernelNode {
 
         let phase = self.replay.state(u64::MAX).phase;
         let mut kernel = lock(&self.kernel);
-        let (row, backend) = kernel.applied().unwrap_or_default();
+        let (intent, backend) = kernel.applied().unwrap_or_default();
         let mut timer = self.timer.clone();
-        if let Some(rules) = timer.advance(uptime(), &row) {
+        if let Some(rules) = timer.advance(uptime(), intent.base()) {
+            let intent = intent.with_remaining(rules.clone());
             match phase {
-                ReplayPhase::Armed | ReplayPhase::Running => {
-                    kernel.set_overlay(&row, rules.clone())?
-                }
-                _ => kernel.apply(&rules.on(&row), backend)?,
+                ReplayPhase::Armed | ReplayPhase::Running => kernel.set_overlay(intent)?,
+                _ => kernel.apply(intent, backend)?,
             };
         }
         drop(kernel);
-        Ok(self.adopt(timer)?)
+        self.adopt(timer)?;
+        Ok(())
     }
 }
 
@@ -228,42 +233,40 @@ impl NodeControl for KernelNode {
         Ok(find_place(interface)?)
     }
 
-    fn apply(&mut self, row: &Row, backend: BackendChoice) -> Result<ApplyOutcome, RequestFailure> {
+    fn apply(
+        &mut self,
+        mut intent: NodeIntent,
+        backend: BackendChoice,
+    ) -> Result<ApplyOutcome, RequestFailure> {
         let phase = self.replay.progress().map(|progress| progress.phase);
-        let mut timer = self.timer_for(NodeRules::read_any(row).map_err(NodeError::Rules)?);
-        // A restarted worker gets the row as it was first sent.
-        let has_ended_rules = timer.advance(uptime(), row).is_some();
-        let is_replayed = matches!(phase, Some(ReplayPhase::Running | ReplayPhase::Finished));
-        let applied = match &timer.rules {
-            Some(rules) if row.has_replay_rules() && is_replayed => {
-                self.kernel().require_open_interfaces()?;
-                self.kernel().set_overlay(row, rules.clone())?
-            }
-            Some(rules) if row.has_replay_rules() || has_ended_rules => {
-                self.apply_fixed(&rules.on(row), backend)?
-            }
-            _ => self.apply_fixed(row, backend)?,
+        let is_replayed = std::mem::take(&mut intent.follows_timeline)
+            && matches!(phase, Some(ReplayPhase::Running | ReplayPhase::Finished));
+        let mut timer = self.timer_for(intent.node_rules());
+        // A restarted worker gets the intent as it was first sent.
+        if let Some(remaining) = timer.advance(uptime(), intent.base()) {
+            intent = intent.with_remaining(remaining.clone());
+        }
+
+        let applied = if is_replayed {
+            self.kernel().require_open_interfaces()?;
+            self.kernel().set_overlay(intent)?
+        } else {
+            self.apply_fixed(intent, backend)?
         };
-        self.adopt(timer)?;
-        Ok(applied)
+        let leak = self.adopt(timer)?;
+        Ok(ApplyOutcome { leak, ..applied })
     }
 
-    fn configure(&mut self, settings: HostSettings) -> Result<(), RequestFailure> {
+    fn configure(&mut self, settings: HostSettings) {
         self.kernel().settings = settings;
-        Ok(())
     }
 
     fn end_network(&mut self) -> Result<Response, RequestFailure> {
         self.replay.forget();
-        let mut remaining = self.timer.rules.clone();
-        if let Some(remaining) = &mut remaining {
-            remaining.rules.end_network();
-        }
-        let left = self
-            .timer_for(remaining.clone())
-            .last()
-            .and_then(|last| last.checked_sub(uptime()));
-        let Some((remaining, left)) = remaining.zip(left) else {
+        let mut remaining = self.timer.rules.clone().unwrap_or_default();
+        remaining.list_mut().end_network();
+        let last = self.timer_for(&remaining).last();
+        let Some(left) = last.and_then(|last| last.checked_sub(uptime())) else {
             self.clear()?;
             return Ok(Response::HandedOver {
                 wanted: None,
@@ -271,10 +274,10 @@ impl NodeControl for KernelNode {
             });
         };
         let (_, backend) = self.kernel().applied().unwrap_or_default();
-        let row = remaining.on(&Row::default());
-        self.apply(&row, backend)?;
+        let intent = NodeIntent::new(Row::default(), remaining);
+        self.apply(intent.clone(), backend)?;
         Ok(Response::HandedOver {
-            wanted: Some(Box::new(Request::Apply { row, backend })),
+            wanted: Some(Box::new(Request::Apply { intent, backend })),
             seconds: Some(left.as_secs() + 1),
         })
     }
@@ -358,17 +361,16 @@ impl NodeControl for KernelNode {
     fn stop_replay(&mut self) {
         self.replay.stop();
         self.kernel().end_replay();
-        // A replay that never started leaves the earlier row, with its rules.
-        let (row, _) = self.kernel().applied().unwrap_or_default();
-        let rules = NodeRules::read_any(&row).or_log("cannot read the rules");
-        self.adopt(self.timer_for(rules.flatten()))
+        // A replay that never started leaves the earlier intent, with its rules.
+        let (intent, _) = self.kernel().applied().unwrap_or_default();
+        self.adopt(self.timer_for(intent.node_rules()))
             .or_log("cannot restore the rejections");
     }
 
     fn take_up(&mut self, taken: ReplayResumption) -> Result<ReplayState, RequestFailure> {
         self.replay.stop();
         self.kernel().take_up(&taken)?;
-        self.adopt(self.timer_for(taken.order.rules().map_err(NodeError::Rules)?))?;
+        self.adopt(self.timer_for(taken.order.intent.node_rules()))?;
         self.replay.take_up(Arc::clone(&self.kernel), taken)?;
         Ok(self.replay.state(0))
     }

@@ -3,11 +3,14 @@
 //! All of the node's impairments are applied to each interface, which delays the packets that leave
 //! through it.
 
+use std::sync::Arc;
+
 use super::error::NodeError;
 use super::interface::ShapedInterface;
 use super::interface::exemptions::Exemptions;
 use crate::difference::Difference;
 use crate::host_protocol::{HostSettings, ROUTED_INTERFACES};
+use crate::intent::NodeIntent;
 use crate::lab_link::LabLink;
 use crate::protocol::{
     ALL_INTERFACES, ApplyOutcome, BackendCounters, NodeStatus, ReplayRequest, ReplayResumption,
@@ -15,7 +18,6 @@ use crate::protocol::{
 };
 use crate::replay::ImpairmentSwitcher;
 use longhaul_core::log::OrLog;
-use longhaul_network::intended::NodeRules;
 use longhaul_shaping::{BackendChoice, KernelCapabilities, Row};
 use longhaul_tc::KernelTc;
 use longhaul_tc::netlink::link::{self, Link};
@@ -53,8 +55,8 @@ pub(super) struct NodeInterfaces {
     abilities: Option<KernelCapabilities>,
     all: Vec<ShapedInterface>,
     pub(super) settings: HostSettings,
-    /// The rules on top of the steps of the replay.
-    rules: Option<NodeRules>,
+    /// The intent whose rules apply to the steps of the replay.
+    replayed: NodeIntent,
     /// The step of the replay that is prepared, without the rules.
     next_step: Option<Row>,
 }
@@ -69,7 +71,7 @@ impl NodeInterfaces {
             name,
             abilities,
             settings: HostSettings::default(),
-            rules: None,
+            replayed: NodeIntent::default(),
             next_step: None,
         }
     }
@@ -181,7 +183,7 @@ impl NodeInterfaces {
         }
     }
 
-    pub(super) fn applied(&self) -> Option<(Row, BackendChoice)> {
+    pub(super) fn applied(&self) -> Option<(Arc<NodeIntent>, BackendChoice)> {
         self.all.first()?.applied()
     }
 
@@ -219,24 +221,21 @@ impl NodeInterfaces {
 
     pub(super) fn apply(
         &mut self,
-        row: &Row,
+        intent: NodeIntent,
         backend: BackendChoice,
     ) -> Result<ApplyOutcome, NodeError> {
-        self.adopt_settings(has_link_limits(row))?;
-        self.each(|interface| interface.apply(row, backend), merge_applied)
+        self.adopt_settings(has_link_limits(intent.row()))?;
+        let intent = Arc::new(intent);
+        self.each(|interface| interface.apply(&intent, backend), merge_applied)
     }
 
-    /// Replaces the rules of a running replay with `rules`, which `row` has brought.
-    pub(super) fn set_overlay(
-        &mut self,
-        row: &Row,
-        rules: NodeRules,
-    ) -> Result<ApplyOutcome, NodeError> {
-        self.check(row)?;
+    /// Replaces the rules of a running replay with those of `intent`.
+    pub(super) fn set_overlay(&mut self, intent: NodeIntent) -> Result<ApplyOutcome, NodeError> {
+        self.check(intent.row())?;
         self.adopt_exemptions();
-        let applied = self.each(|interface| interface.overlay(&rules), merge_applied);
+        let applied = self.each(|interface| interface.overlay(&intent), merge_applied);
         if applied.is_ok() {
-            self.rules = Some(rules);
+            self.replayed = intent;
         }
         if let Some(step) = self.next_step.take() {
             // A step that cannot be prepared is recorded as failed when it is due.
@@ -309,7 +308,7 @@ impl NodeInterfaces {
     pub(super) fn accept(&mut self, order: &ReplayRequest) -> Result<Response, NodeError> {
         let mut steps = order.steps.iter();
         self.adopt_settings(steps.any(|step| has_link_limits(step.change.row())))?;
-        self.rules = order.rules()?;
+        self.replayed.clone_from(&order.intent);
         self.next_step = None;
         let (backend, reason, operations) = self.each(
             |interface| interface.accept(order),
@@ -330,7 +329,7 @@ impl NodeInterfaces {
 
     pub(super) fn take_up(&mut self, taken: &ReplayResumption) -> Result<(), NodeError> {
         self.adopt_settings(false)?;
-        self.rules = taken.order.rules()?;
+        self.replayed.clone_from(&taken.order.intent);
         self.each(|interface| interface.take_up(taken), |(), ()| ())
     }
 
@@ -342,10 +341,12 @@ impl NodeInterfaces {
 impl ImpairmentSwitcher for NodeInterfaces {
     fn prepare(&mut self, row: &Row) -> Result<usize, String> {
         self.next_step = Some(row.clone());
-        let ruled = self.rules.as_ref().map(|rules| rules.on(row));
-        let row = ruled.as_ref().unwrap_or(row);
-        self.each(|interface| interface.prepare(row), usize::saturating_add)
-            .map_err(|error| error.to_string())
+        let intent = Arc::new(self.replayed.at_step(row.clone()));
+        self.each(
+            |interface| interface.prepare(&intent),
+            usize::saturating_add,
+        )
+        .map_err(|error| error.to_string())
     }
 
     fn switch(&mut self) -> Result<u64, String> {
@@ -373,7 +374,7 @@ fn merge_applied(
 
 /// Merges the statuses of two interfaces of a node.
 fn merge_statuses(mut first: NodeStatus, second: NodeStatus) -> NodeStatus {
-    if (first.backend, &first.row) != (second.backend, &second.row) {
+    if (first.backend, &first.intent) != (second.backend, &second.intent) {
         first.differences.push(Difference::UnequalInterfaces);
     }
     first.differences.extend(second.differences);

@@ -29,14 +29,18 @@ impl RuleTimer {
         let Some(rules) = rules else {
             return Self::default();
         };
-        let ends = rules.rules.deadlines().map(|end| {
+        let ends = rules.list().deadlines().map(|end| {
             let local = (now + Duration::from_millis(end.0))
                 .saturating_sub(Duration::from_millis(sender_time.0));
             (end, self.ends.get(&end).copied().unwrap_or(local))
         });
+        let mut convergences = self.convergences.clone();
+        if rules.list().converging().is_empty() {
+            convergences.clear();
+        }
         Self {
             ends: ends.collect(),
-            convergences: self.convergences.clone(),
+            convergences,
             rules: Some(rules),
         }
     }
@@ -55,16 +59,16 @@ impl RuleTimer {
     }
 
     pub(crate) fn has_network_ended(&self, now: Uptime) -> bool {
-        let end = self.rules.as_ref().and_then(|own| own.rules.network_end());
+        let end = self.rules.as_ref().and_then(|own| own.list().network_end());
         end.and_then(|end| self.ends.get(&end))
             .is_some_and(|time| *time <= now)
     }
 
-    /// Ends the rules on top of `row` that are due. If any was, returns those that remain.
-    pub(crate) fn advance(&mut self, now: Uptime, row: &Row) -> Option<&NodeRules> {
+    /// Ends the rules on top of `base` that are due. If any was, returns those that remain.
+    pub(crate) fn advance(&mut self, now: Uptime, base: &Row) -> Option<&NodeRules> {
         self.next().filter(|next| *next <= now)?;
-        let rules = &mut self.rules.as_mut()?.rules;
-        let topology = row.as_applied().topology.as_deref();
+        let rules = self.rules.as_mut()?.list_mut();
+        let topology = base.topology.as_deref();
         for (end, time) in self.ends.iter().filter(|(_, time)| **time <= now) {
             let before = rules.converging();
             // An earlier end may refer to a clock that is behind.
@@ -90,9 +94,9 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use longhaul_core::topology::{Node, NodeName};
-    use longhaul_network::intended::{NameScope, Partition, Regions, RuleChange, Rules};
+    use longhaul_network::intended::{NameScope, Partition, Regions, RuleChange};
 
-    fn cut_until(earlier: &Row, side: &str, end: Expiry) -> Row {
+    fn cut_until(earlier: &NodeRules, side: &str, end: Expiry) -> NodeRules {
         let nodes = [1, 2].map(|number| Node {
             name: NodeName::numbered(number.into()),
             ipv4: Some([10, 0, 0, number].into()),
@@ -110,37 +114,36 @@ mod tests {
             until: Some(end),
             is_standalone: true,
         };
-        let mut rules = Rules::stored_in(earlier).unwrap();
+        let mut rules = earlier.list().clone();
         rules
             .record(&change, &scope, &Regions::default(), &[])
             .unwrap();
-        rules.row(&scope, 0, &Row::default())
+        rules.for_node(&scope, 0)
     }
 
     #[test]
     fn rules_from_two_clocks_end_separately() {
-        let first = cut_until(&Row::default(), "n1", Expiry(66_000));
+        let first = cut_until(&NodeRules::default(), "n1", Expiry(66_000));
         let both = cut_until(&first, "n2", Expiry(50_000));
         let mut timer = RuleTimer::default()
-            .with_rules(
-                NodeRules::read_any(&first).unwrap(),
-                Expiry(60_000),
-                Uptime::ZERO,
-            )
-            .with_rules(NodeRules::read_any(&both).unwrap(), Expiry(0), Uptime::ZERO);
-        let left = timer.advance(Uptime::from_secs(6), &both).unwrap();
-        assert_eq!(left.rules.expiries().collect::<Vec<_>>(), [Expiry(50_000)]);
+            .with_rules(Some(first), Expiry(60_000), Uptime::ZERO)
+            .with_rules(Some(both), Expiry(0), Uptime::ZERO);
+        let left = timer
+            .advance(Uptime::from_secs(6), &Row::default())
+            .unwrap();
+        assert_eq!(left.list().expiries().collect::<Vec<_>>(), [Expiry(50_000)]);
     }
 
     #[test]
     fn a_second_clock_does_not_move_an_end() {
-        let row = cut_until(&Row::default(), "n1", Expiry(65_000));
-        let rules = NodeRules::read_any(&row).unwrap();
+        let row = Row::default();
+        let rules = cut_until(&NodeRules::default(), "n1", Expiry(65_000));
+        assert_eq!(rules.on(&row).paths.len(), 1);
+        let rules = Some(rules);
         let mut timer = RuleTimer::default()
             .with_rules(rules.clone(), Expiry(60_000), Uptime::from_secs(100))
             .with_rules(rules, Expiry(900_000), Uptime::from_secs(101));
         assert!(timer.advance(Uptime::from_millis(104_999), &row).is_none());
-        assert_eq!(row.paths.len(), 1);
         assert_eq!(
             timer
                 .advance(Uptime::from_secs(105), &row)

@@ -205,7 +205,7 @@ impl WrappedNetwork {
 
     /// Returns `true` if the packets of all `senders` are lost for longer than the wait can last.
     fn are_cut(&self, senders: &[TcpSocket], statuses: &[NodeStatus]) -> bool {
-        let rules = Rules::newest(statuses.iter().map(|status| &status.row)).unwrap_or_default();
+        let rules = Rules::newest(statuses.iter().map(|status| status.intent.rules()));
         let limit = SystemTime::now() + MAX_WAIT;
         let is_final =
             rules.deadlines().all(|end| end.time() > limit) && !statuses.iter().any(is_replaying);
@@ -284,7 +284,7 @@ fn pass_only_resets(sockets: &[TcpSocket]) -> io::Result<Table> {
 pub(super) fn impairments(statuses: &[NodeStatus], service: ProtocolPorts) -> [Impairment; 2] {
     let nodes = super::nodes();
     [0, 1].map(|sender| {
-        let row = &statuses[sender].row;
+        let row = statuses[sender].row();
         let path = row.to_node(&nodes[1 - sender]);
         let exempt = (row.exclusions.iter()).map(|own| (own.service, Impairment::default()));
         (path.ports.into_iter().chain(exempt))

@@ -63,7 +63,7 @@ impl WrapSummary {
         // The backends' counts include the drops of their devices, but do not outlast `clear`.
         lateness.dropped = lateness.dropped.max(client.dropped + router.dropped) + activity.dropped;
 
-        let rules = Rules::newest(statuses.iter().map(|status| &status.row)).unwrap_or_default();
+        let rules = Rules::newest(statuses.iter().map(|status| status.intent.rules()));
         let names_services = !rules.named_services().is_empty();
         let mut carried: BTreeMap<ProtocolPorts, u64> = BTreeMap::new();
         for (address, packets) in &activity.packets {
@@ -170,7 +170,9 @@ fn tcp_services<'a>(servers: impl Iterator<Item = &'a ServerAddress>) -> BTreeSe
 }
 
 fn is_impaired(statuses: &[NodeStatus], server: ServerAddress) -> bool {
-    statuses.iter().any(|status| status.row.downlink.is_some())
+    statuses
+        .iter()
+        .any(|status| status.row().downlink.is_some())
         || impairments(statuses, exact_service_of(server))
             .iter()
             .any(|path| !path.is_nothing())

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::TimelineLoadError;
 use super::rate_trace::{self, ParseTargetError, RateTrace, parse_path};
+use longhaul_agent::intent::NodeIntent;
 use longhaul_core::topology::NodeName;
 use longhaul_formats::RttSplit;
 use longhaul_network::intended::{NameScope, Rules};
@@ -119,7 +120,7 @@ pub fn start(
 ) -> Result<(), OperationError> {
     // The rules hold from the start, even if the trace's first line comes later.
     testbed.apply(
-        rules.rows(scope, &vec![Row::default(); backends.len()]),
+        NodeIntent::for_all(vec![Row::default(); backends.len()], rules, scope),
         backends,
     )?;
     testbed.order_replay(rules, scope, "--trace", timeline, backends)?;

@@ -113,11 +113,11 @@ impl HostTestbed {
             let held = &mut self.recovery.held;
             match wanted.map(|wanted| *wanted) {
                 // The held row still has the paths to containers that are away.
-                Some(Request::Apply { row, .. }) if held.contains(node) => {
-                    held.adopt_rules(node, &row);
+                Some(Request::Apply { intent, .. }) if held.contains(node) => {
+                    held.adopt_rules(node, intent.rules());
                 }
-                Some(Request::Apply { row, backend }) => {
-                    held.insert(node, row, backend, &self.nodes);
+                Some(Request::Apply { intent, backend }) => {
+                    held.insert(node, intent, backend, &self.nodes);
                 }
                 _ => held.remove(node),
             }
@@ -138,7 +138,7 @@ impl HostTestbed {
                 let backend = same_backend(&status);
                 self.recovery
                     .held
-                    .insert(node, status.row, backend, &self.nodes);
+                    .insert(node, status.intent, backend, &self.nodes);
             }
         }
         Ok(())

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::SigSet;
 use serde_json::Value;
 
-use crate::agent_upgrade::SessionStarter;
+use crate::agent_upgrade::{Push, SessionStarter};
 use crate::clock::MonotonicClock;
 use crate::observer::{MAX_SILENCE, PING_ID, ping};
 use crate::session::{Session, SessionEvent};
@@ -159,8 +159,13 @@ impl RepeatedLogin {
         }
 
         let loss = self.starter.reap(first.session);
-        // A host that was down at the start has not received the agent.
-        if self.starter.push.copies_first() && loss.kind == LossKind::Other {
+        // A host that was down at the start, or has been reinstalled, lacks the agent.
+        let needs_copy = match loss.kind {
+            LossKind::NoAgent => self.starter.push != Push::Never,
+            LossKind::Other => self.starter.push.copies_first(),
+            _ => false,
+        };
+        if needs_copy {
             let SessionStarter {
                 inventory,
                 ssh,

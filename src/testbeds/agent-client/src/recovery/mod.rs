@@ -72,7 +72,9 @@ impl Recovery {
     pub(super) fn note_request(&mut self, nodes: &[Node], node: NodeIndex, request: &Request) {
         match request {
             _ if self.holder.is_none() || self.is_repairing => {}
-            Request::Apply { row, backend } => self.held.insert(node, row.clone(), *backend, nodes),
+            Request::Apply { intent, backend } => {
+                self.held.insert(node, intent.clone(), *backend, nodes);
+            }
             Request::Clear | Request::Replay(_) => self.held.remove(node),
             _ => {}
         }

@@ -10,7 +10,6 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_network::intended::Expiry;
 use longhaul_testbed::node_loss::LossKind;
 use longhaul_testbed::node_operations::failure_of;
-use longhaul_testbed::port::mismatch;
 use longhaul_testbed::reconcile::{Drift, HeldDelays, Observation, Repair};
 use longhaul_testbed::{ContainerChange, NodeEvent, Testbed, TestbedError};
 
@@ -147,8 +146,7 @@ impl HostTestbed {
             .iter()
             .filter_map(|(node, status)| Some((*node, self.new_interface(*node, status)?)))
             .collect();
-        let observation = Observation::new(self.scope(), statuses, Expiry::at(SystemTime::now()))
-            .map_err(mismatch)?;
+        let observation = Observation::new(self.scope(), statuses, Expiry::at(SystemTime::now()));
 
         if self.recovery.held.are_cleared(&observation) {
             if back.iter().any(|node| self.is_ssh_host(*node)) {
@@ -164,8 +162,7 @@ impl HostTestbed {
         let mut repairs = self
             .recovery
             .held
-            .repairs(&observation, renews_all, |node| self.scope_of(node))
-            .map_err(mismatch)?;
+            .repairs(&observation, renews_all, |node| self.scope_of(node));
         for repair in &mut repairs {
             let is_explained = matches!(&repair.drift, Some(Drift::OldAddress(peer, _)) if back.iter().any(|node| self.nodes[*node].name == *peer));
             if is_explained || repair.drift.is_none() {
@@ -198,7 +195,7 @@ impl HostTestbed {
             (
                 repair.node,
                 Request::Apply {
-                    row: repair.row.clone(),
+                    intent: repair.intent.clone(),
                     backend: repair.backend,
                 },
             )

@@ -263,7 +263,7 @@ impl TestbedAdapter for RelayedProjectAdapter {
         let ControlReply::Changed {
             nodes,
             paths,
-            rows,
+            intents,
             rules,
             operations,
             backend_note,
@@ -277,7 +277,7 @@ impl TestbedAdapter for RelayedProjectAdapter {
         let outcome = RuleEditOutcome {
             nodes,
             leaks,
-            rows,
+            intents,
             rules,
             operations,
             backend_note,

@@ -21,12 +21,12 @@ use serde::{Deserialize, Serialize};
 pub(super) use self::client::Client;
 pub use self::job_socket::{JobSocket, MountedJob};
 pub(super) use self::server::Server;
+use longhaul_agent::intent::NodeIntent;
 use longhaul_agent::protocol::Request;
 use longhaul_agent_client::inventory::Inventory;
 use longhaul_core::random::fnv1a;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_network::intended::{EncodedTable, LookupNode, RuleChange, Rules};
-use longhaul_shaping::Row;
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::port::AdapterStatus;
 use longhaul_testbed::runtime_folder::root;
@@ -80,7 +80,7 @@ pub(super) enum ControlReply {
     Changed {
         nodes: Vec<Node>,
         paths: Vec<(NodeIndex, NodeIndex)>,
-        rows: Vec<(Row, Row)>,
+        intents: Vec<(NodeIntent, NodeIntent)>,
         rules: Rules,
         operations: usize,
         backend_note: Option<String>,

@@ -5,6 +5,7 @@ use std::time::Instant;
 use super::{DelayOwner, Reconciler};
 use crate::connection_snapshot::ConnectionSnapshot;
 use crate::run_tracker::{gap, run_of};
+use longhaul_agent::intent::NodeIntent;
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_shaping::Row;
 use longhaul_testbed::apply::same_backend;
@@ -49,19 +50,20 @@ impl Reconciler {
         }
         let baseline = Self::baseline(&self.delays, current)?;
         self.rule_state
-            .adopt(statuses.iter().flatten().map(|status| &status.row))?;
+            .adopt(statuses.iter().flatten().map(|status| &status.intent));
         let scope = self
             .rule_state
             .scope(&current.project_nodes, &current.nodes);
-        let rows = self.rule_state.rules.rows(&scope, &baseline);
-        self.admission.cut(current, &rows)?;
-        let requests = rows.into_iter().enumerate().map(|(node, row)| {
+        let intents = NodeIntent::for_all(baseline.clone(), &self.rule_state.rules, &scope);
+        self.admission
+            .cut(current, intents.iter().map(NodeIntent::row))?;
+        let requests = intents.into_iter().enumerate().map(|(node, intent)| {
             let status = statuses[node]
                 .as_ref()
                 .ok()
                 .filter(|status| status.backend.is_some());
             let backend = status.map_or(self.delays.backends.default, same_backend);
-            (node, Request::Apply { row, backend })
+            (node, Request::Apply { intent, backend })
         });
         let mut answers = testbed.ask(requests.collect())?;
         // The containers apply the row of the machine.

@@ -80,7 +80,7 @@ impl Reconciler {
                         .map(|path| (path.from, path.to))
                         .collect(),
                     nodes: outcome.nodes,
-                    rows: outcome.rows,
+                    intents: outcome.intents,
                     rules: outcome.rules,
                     operations: outcome.operations,
                     backend_note: outcome.backend_note,
@@ -113,7 +113,7 @@ impl Reconciler {
     fn rules(&mut self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
         let statuses = testbed.statuses()?;
         self.rule_state
-            .adopt(statuses.iter().flatten().map(|status| &status.row))?;
+            .adopt(statuses.iter().flatten().map(|status| &status.intent));
         Ok(self.rule_state.rules.clone())
     }
 
@@ -198,8 +198,10 @@ impl Reconciler {
             outcome.notes.extend(self.admission.left_out(&self.project));
         }
         self.rule_state.rules.clone_from(&outcome.rules);
-        self.admission
-            .cut(connections, outcome.rows.iter().map(|(_, after)| after))?;
+        self.admission.cut(
+            connections,
+            outcome.intents.iter().map(|(_, after)| after.row()),
+        )?;
         self.update_faults();
         if self.rule_state.rules.has_rejections() {
             self.count_rejections(testbed);

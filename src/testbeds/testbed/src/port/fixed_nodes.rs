@@ -1,8 +1,6 @@
 //! The simplest adapter, and the operations that it shares with the others.
 
-use super::{
-    NamesInFiles, RuleEditOutcome, TestbedAdapter, TestbedFacts, TestbedIdentity, mismatch,
-};
+use super::{NamesInFiles, RuleEditOutcome, TestbedAdapter, TestbedFacts, TestbedIdentity};
 use crate::transaction::{AgentStore, BaseChange, MatrixRefresh, RuleEdit, commit};
 use crate::{Testbed, TestbedError};
 use longhaul_network::intended::{NameScope, Regions, RuleChange, Rules};
@@ -30,7 +28,12 @@ impl TestbedAdapter for FixedNodesAdapter {
 /// Returns the newest rules that the agents have stored.
 pub fn agent_rules(testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
     let statuses = testbed.statuses()?;
-    Rules::newest(statuses.iter().flatten().map(|status| &status.row)).map_err(mismatch)
+    Ok(Rules::newest(
+        statuses
+            .iter()
+            .flatten()
+            .map(|status| status.intent.rules()),
+    ))
 }
 
 /// Records a change in the rules that the agents store, and applies it.

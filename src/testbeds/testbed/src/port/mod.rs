@@ -54,7 +54,6 @@ pub use self::proof::{CutState, PartitionCheck, PathCutCheck};
 pub use self::rejection::RejectOutcome;
 pub use self::replay_store::{ReplayStorage, ReplayStore};
 pub use self::selection::{ClusterSelection, DelayDeclaration, TestbedSelection};
-pub(crate) use self::testbed_lock::machine_name;
 pub use self::testbed_lock::{
     HOLDER_VARIABLE, TestbedLock, held_error, this_command, wait_for_hold,
 };

@@ -15,9 +15,10 @@ use super::DelayHolder;
 use crate::runtime_folder::{check_entry, entries, entry, make_root, remove_root, root};
 use crate::{ErrorKind, Testbed, TestbedError};
 use longhaul_agent::interface_lock::user_name;
+use longhaul_agent::matrix_owner::machine_name;
 use longhaul_agent::replay::now_ns;
 use longhaul_core::sanitize::OneLine;
-use nix::unistd::{Uid, gethostname};
+use nix::unistd::Uid;
 
 /// Environment variable through which `longhaul ci` shares its lock with the commands that its test
 /// runs.
@@ -231,12 +232,5 @@ pub fn own_name() -> String {
         "user {} on {machine} (process {})",
         user_name(Uid::current()),
         std::process::id()
-    )
-}
-
-pub(crate) fn machine_name() -> String {
-    gethostname().map_or_else(
-        |_| "?".to_owned(),
-        |name| name.to_string_lossy().into_owned(),
     )
 }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use super::{Drift, Observation, ObservedNode};
 use crate::membership::{has_network, is_replaying};
+use longhaul_agent::intent::NodeIntent;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::{Node, NodeIndex};
-use longhaul_network::intended::{Expiry, NameScope, RuleError, Rules};
+use longhaul_network::intended::{Expiry, NameScope, Rules};
 use longhaul_shaping::{BackendChoice, Row};
 
 #[derive(Debug, Default)]
@@ -17,10 +18,12 @@ pub struct HeldDelays {
 
 #[derive(Debug)]
 struct HeldRow {
-    /// The row as it was applied, with the last rules seen on the node.
-    row: Row,
+    /// The intent as it was applied.
+    intent: NodeIntent,
+    /// The last rules seen on the node.
+    rules: Rules,
     backend: BackendChoice,
-    /// The nodes with the addresses that `row` refers to.
+    /// The nodes with the addresses that `intent` refers to.
     nodes: Arc<[Node]>,
     /// Set from the node's return until its row is restored. Any other node without delays has
     /// been cleared on purpose.
@@ -33,15 +36,15 @@ enum Absence {
     Restart,
 }
 
-/// A row that brings a node to its desired state.
+/// An intent that brings a node to its desired state.
 #[derive(Debug)]
 pub struct Repair {
     pub node: NodeIndex,
-    pub row: Row,
+    pub intent: NodeIntent,
     pub backend: BackendChoice,
     /// True if the node has been away.
     pub is_restoration: bool,
-    /// The difference that the row removes, if the node has stayed connected.
+    /// The difference that this removes, if the node has stayed connected.
     pub drift: Option<Drift>,
 }
 
@@ -54,7 +57,13 @@ impl HeldDelays {
         self.rows.contains_key(&node)
     }
 
-    pub fn insert(&mut self, node: NodeIndex, row: Row, backend: BackendChoice, nodes: &[Node]) {
+    pub fn insert(
+        &mut self,
+        node: NodeIndex,
+        intent: NodeIntent,
+        backend: BackendChoice,
+        nodes: &[Node],
+    ) {
         let mut known = self.rows.values().map(|held| &held.nodes);
         let nodes = known
             .find(|known| ***known == *nodes)
@@ -62,7 +71,8 @@ impl HeldDelays {
         self.rows.insert(
             node,
             HeldRow {
-                row,
+                rules: intent.rules().clone(),
+                intent,
                 backend,
                 nodes,
                 absence: None,
@@ -79,15 +89,15 @@ impl HeldDelays {
         if self
             .rows
             .get(&node)
-            .is_some_and(|held| held.row.rules != status.row.rules && held.is_on(status))
+            .is_some_and(|held| held.rules != *status.intent.rules() && held.is_on(status))
         {
-            self.adopt_rules(node, &status.row);
+            self.adopt_rules(node, status.intent.rules());
         }
     }
 
-    pub fn adopt_rules(&mut self, node: NodeIndex, row: &Row) {
+    pub fn adopt_rules(&mut self, node: NodeIndex, rules: &Rules) {
         if let Some(held) = self.rows.get_mut(&node) {
-            held.row.rules.clone_from(&row.rules);
+            held.rules.clone_from(rules);
         }
     }
 
@@ -104,7 +114,7 @@ impl HeldDelays {
     }
 
     pub fn on_repaired(&mut self, repair: &Repair) {
-        self.adopt_rules(repair.node, &repair.row);
+        self.adopt_rules(repair.node, repair.intent.rules());
         if let Some(held) = self.rows.get_mut(&repair.node) {
             held.absence = None;
         }
@@ -130,32 +140,29 @@ impl HeldDelays {
             && !witnesses.any(|(observed, held)| held.is_on(&observed.status))
     }
 
-    /// Returns the rows for the nodes that differ from their desired state, or for all if
+    /// Returns the intents for the nodes that differ from their desired state, or for all if
     /// `renews_all` is set. `scope_of` returns the members that a node had when it was last seen.
     pub fn repairs(
         &self,
         observation: &Observation,
         renews_all: bool,
         scope_of: impl Fn(NodeIndex) -> NameScope,
-    ) -> Result<Vec<Repair>, RuleError> {
+    ) -> Vec<Repair> {
         if self.are_cleared(observation) {
-            return Ok(Vec::new());
+            return Vec::new();
         }
 
         // A node that is away may be the only one that has seen a change.
-        let mut remembered = BTreeMap::new();
-        for (node, held) in &self.rows {
-            remembered.insert(*node, Rules::stored_in(&held.row)?);
-        }
-        let current = observation.nodes.iter().map(|observed| &observed.rules);
+        let remembered = self.rows.values().map(|held| &held.rules);
+        let current = observation.nodes.iter().map(ObservedNode::rules);
         let has_temporary_rules = current.clone().any(|rules| rules.next_expiry().is_some());
 
         let mut repairs = Vec::new();
-        for (observed @ ObservedNode { node, status, .. }, held) in self.observed(observation) {
+        for (observed @ ObservedNode { node, status }, held) in self.observed(observation) {
             let mut own = match held.absence {
                 _ if is_replaying(status) => continue,
-                _ if held.is_on(status) => observed.rules.clone(),
-                Some(_) => remembered[node].clone(),
+                _ if held.is_on(status) => observed.rules().clone(),
+                Some(_) => held.rules.clone(),
                 None => continue,
             };
             if held.absence == Some(Absence::LostConnection) && !has_temporary_rules {
@@ -164,7 +171,7 @@ impl HeldDelays {
             }
             let rules = own.caught_up(
                 observation.name(observed),
-                current.clone().chain(remembered.values()),
+                current.clone().chain(remembered.clone()),
             );
 
             let drift = match held.absence {
@@ -172,31 +179,30 @@ impl HeldDelays {
                 None => observation.drift(observed, &rules),
             };
             if renews_all || held.absence.is_some() || drift.is_some() || rules != own {
+                let moved = held
+                    .intent
+                    .readdressed(&held.nodes, &observation.scope.nodes);
                 let base = if rules.is_standalone() {
                     Row::default()
                 } else {
-                    held.row
-                        .as_applied()
-                        .readdressed(&held.nodes, &observation.scope.nodes)
+                    moved.base().clone()
                 };
                 repairs.push(Repair {
                     node: *node,
-                    row: rules.row(&scope_of(*node), *node, &base),
+                    intent: moved.replacing(base, rules.for_node(&scope_of(*node), *node)),
                     backend: held.backend,
                     is_restoration: held.absence.is_some(),
                     drift,
                 });
             }
         }
-        Ok(repairs)
+        repairs
     }
 }
 
 impl HeldRow {
     /// Returns `false` if the node has nothing, or only the rules that outlast this row's network.
     fn is_on(&self, status: &NodeStatus) -> bool {
-        has_network(status)
-            || status.backend.is_some()
-                && Rules::stored_in(&self.row).is_ok_and(|rules| rules.is_standalone())
+        has_network(status) || status.backend.is_some() && self.rules.is_standalone()
     }
 }

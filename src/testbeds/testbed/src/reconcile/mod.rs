@@ -11,14 +11,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 pub use self::held_delays::{HeldDelays, Repair};
-use crate::membership::{
-    MemberRole, Membership, has_network, is_replaying, left_behind, network_members,
-};
+use crate::membership::{has_network, is_replaying, left_behind, network_members};
 use longhaul_agent::difference::Difference;
+use longhaul_agent::intent::NodeIntent;
+use longhaul_agent::membership::{MemberRole, Membership};
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
-use longhaul_network::intended::{Expiry, NameScope, RuleError, Rules};
-use longhaul_shaping::{PacketSelector, Row, RowPath};
+use longhaul_network::intended::{Expiry, NameScope, Rules};
+use longhaul_shaping::Row;
 
 /// The way in which a node differs from its desired state. The text follows "the node has".
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -64,16 +64,22 @@ pub struct Observation {
 pub(crate) struct ObservedNode {
     pub(crate) node: NodeIndex,
     pub(crate) status: NodeStatus,
-    pub(crate) membership: Option<Membership>,
-    pub(crate) rules: Rules,
 }
 
 impl ObservedNode {
+    pub(crate) fn rules(&self) -> &Rules {
+        self.status.intent.rules()
+    }
+
+    pub(crate) fn membership(&self) -> Option<&Membership> {
+        self.status.membership()
+    }
+
     /// Returns `false` if the node was cleared or given another network since it met `peer`. It
     /// must not get old rules back then.
-    fn knows(&self, peer: &NodeName) -> bool {
+    pub(crate) fn knows(&self, peer: &NodeName) -> bool {
         self.status.backend.is_some()
-            && self.membership.as_ref().is_none_or(|known| {
+            && self.membership().is_none_or(|known| {
                 known
                     .find(peer)
                     .is_some_and(|member| member.role != MemberRole::Former)
@@ -82,42 +88,37 @@ impl ObservedNode {
 
     /// Returns the `named` nodes, followed by the other members that this one knows.
     pub(crate) fn scope<'a>(&self, named: &'a NameScope) -> Cow<'a, NameScope> {
-        match &self.membership {
+        match self.membership() {
             Some(known) => Cow::Owned(known.extend(named)),
             None => Cow::Borrowed(named),
         }
     }
 
-    /// Returns the node's row with the addresses that `nodes` have now.
-    pub(crate) fn readdressed(&self, nodes: &[Node]) -> Row {
-        match &self.membership {
-            Some(known) => known.readdress(&self.status.row, nodes),
-            None => self.status.row.clone(),
-        }
+    /// Returns the node's base with the addresses that the `named` nodes have now.
+    pub(crate) fn base(&self, named: &NameScope) -> Row {
+        let base = self.status.intent.base();
+        let known = self.membership();
+        known.map_or_else(|| base.clone(), |known| known.readdress(base, &named.nodes))
     }
 
-    /// Returns the row that the node should have under `rules`.
-    fn desired_row(&self, rules: &Rules, named: &NameScope) -> Row {
-        let scope = self.scope(named);
-        let base = self.readdressed(&scope.nodes);
-        let mut row = rules.row(&scope, self.node, &base);
-        self.complete(&mut row, rules, &scope, &base);
-        row
+    /// Returns `true` if the node impairs an address that one of `nodes` no longer has.
+    pub(crate) fn has_old_address_of(&self, nodes: &[Node]) -> bool {
+        let row = self.status.row();
+        self.membership()
+            .is_some_and(|known| known.readdress(row, nodes).paths != row.paths)
     }
 
-    /// Prepares the `row` that `rules` have made of `base` for this node's agent.
-    pub(crate) fn complete(&self, row: &mut Row, rules: &Rules, scope: &NameScope, base: &Row) {
-        // A node that is down may have no known address.
-        row.paths.retain(|path| !path.selectors.is_empty());
-        keep_other_paths(row, base, &scope.nodes);
-        self.continue_replay(row, rules, scope);
+    /// Returns the intent that puts `rules` on top of the node's own base, or its timeline.
+    pub(crate) fn intent_with(&self, rules: &Rules, named: &NameScope) -> NodeIntent {
+        let mut scope = self.scope(named);
+        self.status.intent.node_rules().complete(&mut scope);
+        self.intent_on(self.base(named), rules, &scope)
     }
 
-    /// Makes the agent apply `rules` to the steps of its replay, if it has one.
-    pub(crate) fn continue_replay(&self, row: &mut Row, rules: &Rules, scope: &NameScope) {
-        if is_replaying(&self.status) {
-            row.rules = Some(rules.for_replay(scope, self.node).into());
-        }
+    pub(crate) fn intent_on(&self, base: Row, rules: &Rules, scope: &NameScope) -> NodeIntent {
+        let mut intent = NodeIntent::new(base, rules.for_node(scope, self.node));
+        intent.follows_timeline = is_replaying(&self.status);
+        intent
     }
 }
 
@@ -126,17 +127,14 @@ impl Observation {
         scope: NameScope,
         statuses: impl IntoIterator<Item = (NodeIndex, NodeStatus)>,
         now: Expiry,
-    ) -> Result<Self, RuleError> {
-        let mut nodes = Vec::new();
-        for (node, status) in statuses {
-            nodes.push(ObservedNode {
-                node,
-                membership: Membership::read(&status),
-                rules: Rules::stored_in(&status.row)?,
-                status,
-            });
+    ) -> Self {
+        let nodes = statuses.into_iter();
+        let nodes = nodes.map(|(node, status)| ObservedNode { node, status });
+        Self {
+            scope,
+            nodes: nodes.collect(),
+            now,
         }
-        Ok(Self { scope, nodes, now })
     }
 
     pub(crate) fn name(&self, observed: &ObservedNode) -> &NodeName {
@@ -156,8 +154,8 @@ impl Observation {
 
     /// Returns a node's rules with the changes that named it, but only reached its peers.
     fn caught_up(&self, observed: &ObservedNode) -> Rules {
-        let copies = self.peers(observed).map(|peer| &peer.rules);
-        observed.rules.caught_up(self.name(observed), copies)
+        let copies = self.peers(observed).map(ObservedNode::rules);
+        observed.rules().caught_up(self.name(observed), copies)
     }
 
     fn peers(&self, observed: &ObservedNode) -> impl Iterator<Item = &ObservedNode> {
@@ -169,21 +167,20 @@ impl Observation {
     pub(crate) fn was_left_out(&self, observed: &ObservedNode) -> bool {
         let name = self.name(observed);
         self.peers(observed).any(|peer| {
-            let member = peer.membership.as_ref().and_then(|known| known.find(name));
+            let member = peer.membership().and_then(|known| known.find(name));
             member.is_some_and(|member| member.role == MemberRole::Former)
         })
     }
 
     /// Returns the peers that have other addresses than those which a node delays.
     fn moved_peers(&self, observed: &ObservedNode) -> impl Iterator<Item = &Node> {
-        let known = observed.membership.iter();
+        let known = observed.membership().into_iter();
         known.flat_map(move |known| {
             self.scope.nodes.iter().filter(move |peer| {
                 known
                     .find(&peer.name)
                     .is_some_and(|member| !has_same_addresses(&member.node, peer))
-                    && observed.readdressed(std::slice::from_ref(peer)).paths
-                        != observed.status.row.paths
+                    && observed.has_old_address_of(std::slice::from_ref(peer))
             })
         })
     }
@@ -191,7 +188,7 @@ impl Observation {
     /// Returns the nodes that have addresses which no peer delays yet.
     pub(crate) fn newly_moved(&self) -> BTreeSet<NodeName> {
         let is_known = |node: &Node| {
-            let copies = self.nodes.iter().filter_map(|it| it.membership.as_ref());
+            let copies = self.nodes.iter().filter_map(|it| it.membership());
             let mut members = copies.filter_map(|known| known.find(&node.name));
             members.any(|member| has_same_addresses(&member.node, node))
         };
@@ -210,8 +207,7 @@ impl Observation {
             .iter()
             .map(|observed| (observed.node, &observed.status))
             .collect();
-        let listed =
-            Rules::newest(statuses.iter().map(|(_, status)| &status.row)).unwrap_or_default();
+        let listed = Rules::newest(self.nodes.iter().map(ObservedNode::rules));
         let members = network_members(
             &self.scope.nodes,
             statuses.iter().map(|(_, status)| *status),
@@ -219,7 +215,7 @@ impl Observation {
         let mut left = left_behind(&self.scope.nodes, &statuses);
 
         let mut differences = BTreeMap::new();
-        for observed @ ObservedNode { node, status, .. } in &self.nodes {
+        for observed @ ObservedNode { node, status } in &self.nodes {
             let lacks_delays = if has_network(status) {
                 false
             } else if expects_network && !listed.is_standalone()
@@ -229,13 +225,10 @@ impl Observation {
             } else if members.is_empty() {
                 // Without a network, only the nodes that a rule changes need to have anything.
                 status.backend.is_none()
-                    && listed
-                        .row(&self.scope, *node, &Row::default())
-                        .applied
-                        .is_some()
+                    && listed.row(&self.scope, *node, &Row::default()) != Row::default()
             } else {
                 // A newcomer needs the network too, unless an overlapping list has given it rules.
-                Rules::newest([&status.row]).is_ok_and(|own| own.is_empty())
+                Rules::newest([observed.rules()]).is_empty()
             };
 
             let drift = match left.remove(node) {
@@ -245,7 +238,7 @@ impl Observation {
                 }
                 None if lacks_delays => Some(Drift::NoDelays),
                 // Other testbeds have a process that gives all nodes the same rules.
-                None if observed.membership.is_none() => None,
+                None if observed.membership().is_none() => None,
                 None => self
                     .missed_refresh(observed)
                     .or_else(|| self.drift(observed, &self.desired_rules(observed)))
@@ -263,10 +256,10 @@ impl Observation {
     fn missed_refresh(&self, observed: &ObservedNode) -> Option<Drift> {
         let stamps = self
             .peers(observed)
-            .filter_map(|peer| Some((peer.rules.refresh?, peer)));
+            .filter_map(|peer| Some((peer.rules().refresh?, peer)));
         let (latest, peer) = stamps.max_by_key(|(stamp, _)| stamp.time)?;
         let has_it = observed
-            .rules
+            .rules()
             .refresh
             .is_some_and(|own| own.matrix == latest.matrix);
         (has_network(&observed.status) && !has_it)
@@ -280,7 +273,7 @@ impl Observation {
             return false;
         }
 
-        let [own, listed] = [&observed.rules, listed].map(|rules| self.effect(observed, rules));
+        let [own, listed] = [observed.rules(), listed].map(|rules| self.effect(observed, rules));
         own.downlink != listed.downlink
             || self
                 .scope
@@ -291,14 +284,14 @@ impl Observation {
 
     /// Compares a node that has delays with its `desired` rules and its peers' addresses.
     fn drift(&self, observed: &ObservedNode, desired: &Rules) -> Option<Drift> {
-        if !desired.is_alike(&observed.rules)
-            && self.effect(observed, desired) != self.effect(observed, &observed.rules)
+        if !desired.is_alike(observed.rules())
+            && self.effect(observed, desired) != self.effect(observed, observed.rules())
         {
             return Some(Drift::MissedChange);
         }
 
         let moved = self.moved_peers(observed).next()?;
-        let known = &observed.membership.as_ref()?.find(&moved.name)?.node;
+        let known = &observed.membership()?.find(&moved.name)?.node;
         let added = moved
             .prefixes()
             .into_iter()
@@ -313,36 +306,8 @@ impl Observation {
     fn effect(&self, observed: &ObservedNode, rules: &Rules) -> Row {
         let mut rules = rules.clone();
         rules.expire(self.now, None);
-        Row {
-            rules: None,
-            applied: None,
-            ..observed.desired_row(&rules, &self.scope)
-        }
+        observed.intent_with(&rules, &self.scope).row().clone()
     }
-}
-
-/// Makes `row` keep its paths to addresses that none of `nodes` has, such as those of a host that
-/// is down. Rules cannot select them, so they would otherwise fall back to the base.
-fn keep_other_paths(row: &mut Row, before: &Row, nodes: &[Node]) {
-    let known: BTreeSet<_> = nodes.iter().flat_map(Node::prefixes).collect();
-    let is_other = |path: &RowPath| {
-        path.selectors
-            .iter()
-            .all(|PacketSelector { prefix, .. }| !known.contains(prefix))
-    };
-    let kept: Vec<&RowPath> = before.paths.iter().filter(|path| is_other(path)).collect();
-    if row
-        .paths
-        .iter()
-        .filter(|path| is_other(path))
-        .eq(kept.iter().copied())
-    {
-        return;
-    }
-    row.paths.retain(|path| !is_other(path));
-    row.paths.extend(kept.into_iter().cloned());
-    row.applied
-        .get_or_insert_with(|| Box::new(before.as_applied().clone()));
 }
 
 fn has_same_addresses(a: &Node, b: &Node) -> bool {

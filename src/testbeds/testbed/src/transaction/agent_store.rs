@@ -1,4 +1,4 @@
-//! [`AgentStore`]: the rows and rules that the agents of a testbed keep themselves.
+//! [`AgentStore`]: the intents that the agents of a testbed keep themselves.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ impl<'a> AgentStore<'a> {
         }
     }
 
-    /// Makes the nodes that have taken their rows keep them for `stay`.
+    /// Makes the nodes that have taken their intents keep them for `stay`.
     fn renew_leases(
         &mut self,
         stay: Duration,
@@ -106,7 +106,7 @@ impl RuleStore for AgentStore<'_> {
     fn write(&mut self, update: NetworkUpdate<'_>) -> Result<WriteReport, TestbedError> {
         let nodes: Vec<NodeIndex> = update.nodes.iter().map(|(node, _)| *node).collect();
         let requests = update.nodes.into_iter().map(|(node, state)| match state {
-            Some((row, backend)) => (node, Request::Apply { row, backend }),
+            Some((intent, backend)) => (node, Request::Apply { intent, backend }),
             None => (node, Request::Clear),
         });
 

@@ -1,18 +1,19 @@
-//! [`Draft`]: the rules and rows that an edit leads to. Performs no I/O.
+//! [`Draft`]: the rules and intents that an edit leads to. Performs no I/O.
 
 use std::collections::BTreeSet;
 
 use super::host_rules::{self, RecordedChange};
 use super::store::{Absence, NetworkUpdate, RuleLayout, StoredNetwork, WriteReport, failures};
 use super::{BaseChange, MatrixRefresh, RuleEdit, RuleEditOutcome, missed_nodes, preconditions};
-use crate::apply::{backend_note, restorable, same_backend};
-use crate::membership::{has_delays, has_network};
+use crate::apply::{backend_note, earlier_settings, restorable, same_backend};
+use crate::membership::{has_delays, has_network, is_replaying};
 use crate::port::mismatch;
 use crate::reconcile::{Observation, ObservedNode};
 use crate::{OperationError, TestbedError};
+use longhaul_agent::intent::NodeIntent;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_network::intended::{Expiry, Rules};
+use longhaul_network::intended::{Expiry, RuleChange, Rules};
 use longhaul_shaping::{PathImpairments, Row};
 
 pub(super) type NodePair = (NodeIndex, NodeIndex);
@@ -56,9 +57,9 @@ pub(super) struct Draft<'a> {
     /// The rules that the nodes should have without the edit, and with it.
     earlier: RuleCopies,
     rules: RuleCopies,
-    /// The row of each node of the scope before the edit, and after it.
-    before: Vec<Row>,
-    rows: Vec<Row>,
+    /// The intent of each node of the scope before the edit, and after it.
+    before: Vec<NodeIntent>,
+    after: Vec<NodeIntent>,
     recorded: RecordedChange,
     /// The nodes that may keep a partition which the edit heals.
     unhealed: BTreeSet<NodeName>,
@@ -67,36 +68,35 @@ pub(super) struct Draft<'a> {
 impl<'a> Draft<'a> {
     pub(super) fn new(stored: StoredNetwork, edit: &'a RuleEdit<'a>) -> Result<Self, TestbedError> {
         preconditions::check_nodes(&stored, edit)?;
-        let mut draft = Self::unchanged(stored, edit)?;
+        let mut draft = Self::unchanged(stored, edit);
         let base = draft.base();
 
         draft.record(&base)?;
-        draft.evaluate(&base);
         preconditions::check_addition(&draft.stored, edit, &draft.recorded.paths)?;
 
-        draft.finalize(&base);
+        draft.evaluate(base);
+        draft.finalize();
         Ok(draft)
     }
 
     /// Finds the rules that are in force.
-    fn unchanged(stored: StoredNetwork, edit: &'a RuleEdit<'a>) -> Result<Self, TestbedError> {
+    fn unchanged(stored: StoredNetwork, edit: &'a RuleEdit<'a>) -> Self {
         let scope = &edit.scope;
         let statuses = stored.present.iter().cloned();
-        let observation =
-            Observation::new(scope.clone(), statuses, stored.now).map_err(mismatch)?;
-        let mut before = vec![Row::default(); scope.nodes.len()];
+        let observation = Observation::new(scope.clone(), statuses, stored.now);
+        let mut before = vec![NodeIntent::default(); scope.nodes.len()];
         for (node, status) in &stored.present {
-            before[*node].clone_from(&status.row);
+            before[*node].clone_from(&status.intent);
         }
 
         let rules = match &stored.layout {
             RuleLayout::Shared(known) => {
-                let mut rules = known.or_newer(&before).map_err(mismatch)?;
+                let mut rules = known.or_newer(before.iter().map(NodeIntent::rules));
                 // Agents end rules without updating the copies that are kept elsewhere.
                 if rules.next_expiry().is_some_and(|end| end <= stored.now) {
                     rules.expire(stored.now, None);
-                    for (node, _) in &stored.present {
-                        before[*node] = rules.row(scope, *node, &before[*node]);
+                    for observed in &observation.nodes {
+                        before[observed.node] = observed.intent_with(&rules, scope);
                     }
                 }
                 RuleCopies::Shared(Box::new(rules))
@@ -108,17 +108,17 @@ impl<'a> Draft<'a> {
             }
         };
 
-        Ok(Self {
+        Self {
             edit,
             stored,
             observation,
             earlier: rules.clone(),
             rules,
-            rows: before.clone(),
+            after: before.clone(),
             before,
             recorded: RecordedChange::default(),
             unhealed: BTreeSet::new(),
-        })
+        }
     }
 
     /// Returns the rows that the rules apply to, with the current addresses of all nodes.
@@ -131,10 +131,9 @@ impl<'a> Draft<'a> {
     }
 
     fn readdressed(&self) -> Vec<Row> {
-        let mut rows = self.before.clone();
+        let mut rows = vec![Row::default(); self.before.len()];
         for observed in &self.observation.nodes {
-            let scope = observed.scope(&self.edit.scope);
-            rows[observed.node] = observed.readdressed(&scope.nodes);
+            rows[observed.node] = observed.base(&self.edit.scope);
         }
         rows
     }
@@ -148,7 +147,7 @@ impl<'a> Draft<'a> {
         let mut rows = matrix.rows.clone();
         for &to in self.stored.absent.keys() {
             let mut senders = before.iter();
-            if senders.all(|row| row.as_applied().to_node(&nodes[to]) == unimpaired) {
+            if senders.all(|row| row.to_node(&nodes[to]) == unimpaired) {
                 for (from, row) in rows.iter_mut().enumerate() {
                     row.set_to_node(nodes, (from, to), &unimpaired);
                 }
@@ -168,6 +167,7 @@ impl<'a> Draft<'a> {
         let observation = &self.observation;
         if let Some(matrix) = edit.refresh() {
             if let RuleCopies::PerHost(copies) = &mut self.rules {
+                host_rules::admit_newcomers(observation, copies);
                 host_rules::restore(stored, observation, copies);
                 host_rules::stamp(copies, &edit.scope.nodes, base, stored.now);
             }
@@ -209,37 +209,36 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
-    fn evaluate(&mut self, base: &[Row]) {
+    fn evaluate(&mut self, mut base: Vec<Row>) {
+        let named = &self.edit.scope;
         for (position, observed) in self.observation.nodes.iter().enumerate() {
-            let node = observed.node;
-            let scope = observed.scope(&self.edit.scope);
-            self.rows[node] = self.rules.get(position).row(&scope, node, &base[node]);
+            let rules = self.rules.get(position);
+            self.after[observed.node] = if matches!(self.edit.base, BaseChange::Keep) {
+                observed.intent_with(rules, named)
+            } else {
+                let base = std::mem::take(&mut base[observed.node]);
+                observed.intent_on(base, rules, &observed.scope(named))
+            };
         }
     }
 
-    /// Adds what the testbed needs beyond the rules, and what the agents need to play timelines.
-    fn finalize(&mut self, base: &[Row]) {
+    /// Adds what the testbed needs beyond the rules.
+    fn finalize(&mut self) {
         let scope = &self.edit.scope;
-        let has_changes = self.rows.iter().any(|row| row.applied.is_some())
-            || self.rules.shared().is_some_and(|rules| !rules.is_empty());
-        if let Some(finalizer) = self.edit.finalizer.filter(|_| has_changes) {
-            finalizer(&scope.nodes, &mut self.rows);
-            let cut = self.rules.shared().map(|rules| rules.cut_paths(scope));
-            for (from, to) in cut.into_iter().flatten() {
-                self.rows[from].cut(&scope.nodes, (from, to), base[from].as_applied());
-            }
-            for (from, row) in self.rows.iter_mut().enumerate() {
-                *row = std::mem::take(row).protecting(&scope.protected, from);
-                if row.applied.is_none() {
-                    *row = std::mem::take(row).remembering(base[from].as_applied(), &scope.nodes);
-                }
-            }
-        }
+        let rules = self.rules.shared().filter(|rules| !rules.is_empty());
+        let (Some(finalizer), Some(rules)) = (self.edit.finalizer, rules) else {
+            return;
+        };
 
-        for (position, observed) in self.observation.nodes.iter().enumerate() {
-            let row = &mut self.rows[observed.node];
-            let rules = self.rules.get(position);
-            observed.complete(row, rules, &observed.scope(scope), &base[observed.node]);
+        let mut rows: Vec<Row> = self.after.iter().map(|it| it.row().clone()).collect();
+        finalizer(&scope.nodes, &mut rows);
+        for (from, to) in rules.cut_paths(scope) {
+            rows[from].cut(&scope.nodes, (from, to), self.after[from].base());
+        }
+        for (from, (intent, mut row)) in self.after.iter_mut().zip(rows).enumerate() {
+            // A node that is down may have no known address.
+            row.paths.retain(|path| !path.selectors.is_empty());
+            intent.set_row(row.protecting(&scope.protected, from));
         }
     }
 
@@ -253,12 +252,10 @@ impl<'a> Draft<'a> {
 
     pub(super) fn update(&self) -> NetworkUpdate<'_> {
         let matrix = self.edit.refresh();
-        let nodes = self
-            .targets()
-            .map(|(_, ObservedNode { node, status, .. })| {
-                let backend = matrix.map_or_else(|| same_backend(status), |it| it.backends[*node]);
-                (*node, Some((self.rows[*node].clone(), backend)))
-            });
+        let nodes = self.targets().map(|(_, ObservedNode { node, status })| {
+            let backend = matrix.map_or_else(|| same_backend(status), |it| it.backends[*node]);
+            (*node, Some((self.after[*node].clone(), backend)))
+        });
         NetworkUpdate {
             nodes: nodes.collect(),
             rules: self.rules.shared(),
@@ -269,15 +266,21 @@ impl<'a> Draft<'a> {
     /// Returns the update that undoes [`update`](Self::update).
     pub(super) fn rollback(&self) -> NetworkUpdate<'_> {
         let nodes = self.targets().map(|(position, observed)| {
-            let scope = observed.scope(&self.edit.scope);
-            let mut row = observed.readdressed(&scope.nodes);
-            if row.paths != observed.status.row.paths {
-                // The agent needs the new addresses to end temporary rules.
-                observed.rules.store_in(&mut row, &scope, observed.node);
-            }
+            let named = &self.edit.scope;
+            let status = &observed.status;
+            let has_moved_peers = observed.has_old_address_of(&named.nodes);
             // A rollback must not end a replay either.
-            observed.continue_replay(&mut row, self.earlier.get(position), &scope);
-            (observed.node, restorable(row, &observed.status))
+            let mut intent = if is_replaying(status) {
+                observed.intent_with(self.earlier.get(position), named)
+            } else if has_moved_peers {
+                observed.intent_with(observed.rules(), named)
+            } else {
+                status.intent.clone()
+            };
+            if !has_moved_peers {
+                intent.host = earlier_settings(status);
+            }
+            (observed.node, restorable(intent, status))
         });
         NetworkUpdate {
             nodes: nodes.collect(),
@@ -311,26 +314,37 @@ impl<'a> Draft<'a> {
 
         let mut outcome = self.describe_missed(&absent);
         let changed: BTreeSet<NodeIndex> = self.targets().map(|(_, it)| it.node).collect();
-        for (node, row) in self.rows.iter_mut().enumerate() {
+        for (node, intent) in self.after.iter_mut().enumerate() {
             if absent.contains_key(&node) || !changed.contains(&node) {
-                row.clone_from(&self.before[node]);
+                intent.clone_from(&self.before[node]);
             }
         }
         outcome.rules = match self.rules {
             RuleCopies::Shared(rules) => *rules,
-            RuleCopies::PerHost(_) => Rules::newest(&self.rows).map_err(mismatch)?,
+            RuleCopies::PerHost(_) => Rules::newest(self.after.iter().map(NodeIntent::rules)),
         };
-        outcome.rows = self.before.into_iter().zip(self.rows).collect();
+        let leaks = written.applied.iter().filter_map(|(node, applied)| {
+            Some(format!(
+                "on `{}`, {}",
+                nodes[*node].name,
+                applied.leak.as_ref()?
+            ))
+        });
+        outcome
+            .leaks
+            .extend(leaks.filter(|_| edit.change_is(RuleChange::cuts)));
+        outcome.intents = self.before.into_iter().zip(self.after).collect();
         outcome.operations = written.operations;
         outcome.backend_note =
             backend_note(self.stored.present.iter().filter_map(|(node, status)| {
                 Some((
                     status.backend,
-                    &outcome.rows[*node],
+                    &outcome.intents[*node],
                     written.applied.get(node)?,
                 ))
             }));
 
+        outcome.report_kept_rules(edit, &self.recorded.paths);
         let mut paths = Vec::from_iter(self.recorded.paths);
         paths.retain(|(from, to)| !absent.contains_key(from) && !absent.contains_key(to));
         Ok(outcome.selecting(&paths))
@@ -357,7 +371,11 @@ impl<'a> Draft<'a> {
         let unknown = self.recorded.unknown.iter();
         let leaks = unknown
             .map(|error| format!("on the reachable hosts, {error}"))
-            .chain(missed_nodes::describe_unhealed(&self.unhealed, &statuses));
+            .chain(missed_nodes::describe_unhealed(&self.unhealed, &statuses))
+            .chain(missed_nodes::describe_uncleared(
+                &self.recorded.uncleared,
+                &statuses,
+            ));
         let pending = match edit.change {
             Some(_) => missed_nodes::pending_paths(edit, self.earlier.get(0), absent),
             None => Vec::new(),

@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::draft::NodePair;
 use super::store::StoredNetwork;
 use crate::TestbedError;
-use crate::membership::{MemberRole, has_network};
+use crate::membership::has_network;
 use crate::port::mismatch;
 use crate::reconcile::{Observation, ObservedNode};
+use longhaul_agent::membership::MemberRole;
 use longhaul_core::random::fnv1a;
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_network::intended::{
@@ -23,6 +24,8 @@ pub(super) struct RecordedChange {
     pub(super) paths: BTreeSet<NodePair>,
     /// Set if the change heals a partition that none of the hosts has.
     pub(super) unknown: Option<RuleError>,
+    /// The members outside the command that act on a rule which `set --clear` has removed.
+    pub(super) uncleared: BTreeSet<NodeName>,
 }
 
 /// Records a change in the copy of each host.
@@ -37,17 +40,18 @@ pub(super) fn record(
     let hosts = &observation.nodes;
     let number = hosts
         .iter()
-        .map(|host| host.rules.last_change() + 1)
+        .map(|host| host.rules().last_change() + 1)
         .fold(stored.now.0, u64::max);
     let present: BTreeMap<_, _> = hosts
         .iter()
-        .map(|host| (observation.name(host), &host.rules))
+        .map(|host| (observation.name(host), host.rules()))
         .collect();
     // A holder may remember changes that only a host which has rebooted since had seen.
     let any_lacks_network = stored.agents().any(|(_, status)| !has_network(status));
 
     let mut paths = BTreeSet::new();
     let mut unknown = Vec::new();
+    let mut uncleared = BTreeSet::new();
     // The distinct copies so far, each with a host that has recorded the change in it.
     let mut recorded: Vec<(Rules, usize)> = Vec::new();
     for (index, host) in hosts.iter().enumerate() {
@@ -61,7 +65,8 @@ pub(super) fn record(
 
         let alike = recorded.iter().find(|(known, _)| known.is_alike(&rules));
         let selected = if let Some((_, peer)) = alike {
-            rules.repeat_change(&copies[*peer]).map(|()| Vec::new())
+            rules.repeat_change(&copies[*peer]);
+            Ok(Vec::new())
         } else {
             let before = rules.clone();
             rules
@@ -72,13 +77,19 @@ pub(super) fn record(
             Ok(selected) => paths.extend(selected),
             Err(error @ RuleError::NoSuchPartition(..)) => {
                 // The host may have missed an earlier `heal`, and have caught up just now.
-                if rules.partitions().eq(host.rules.partitions()) {
+                if rules.partitions().eq(host.rules().partitions()) {
                     unknown.push(error);
                 }
             }
             Err(error) => return Err(mismatch(error)),
         }
 
+        if change.cleared_ports().is_some() {
+            let senders = rules.senders_of_removed(&copies[index], &scope);
+            let unnamed = senders.range(named.nodes.len()..);
+            let others = unnamed.map(|node| &scope.nodes[*node].name);
+            uncleared.extend(others.filter(|name| host.knows(name)).cloned());
+        }
         rules.set_standalone(!has_network(&host.status));
         copies[index] = rules;
     }
@@ -87,7 +98,24 @@ pub(super) fn record(
     Ok(RecordedChange {
         paths,
         unknown: unknown.pop().filter(|_| is_unknown),
+        uncleared,
     })
+}
+
+/// Extends the rules of each host to the nodes that a refresh adds to its network.
+pub(super) fn admit_newcomers(observation: &Observation, copies: &mut [Rules]) {
+    for (host, copy) in observation.nodes.iter().zip(copies) {
+        let members = host.membership().into_iter().flat_map(|it| &it.members);
+        let network = members.filter(|member| match member.role {
+            MemberRole::Network => true,
+            MemberRole::Rules => !has_network(&host.status),
+            MemberRole::Former => false,
+        });
+        let network: BTreeSet<_> = network.map(|member| member.node.name.clone()).collect();
+        if !network.is_empty() {
+            copy.admit_newcomers(&network, &observation.scope);
+        }
+    }
 }
 
 /// Gives the hosts that have lost their rules, by a reboot or with their network, those that their
@@ -122,9 +150,9 @@ pub(super) fn restore(stored: &StoredNetwork, observation: &Observation, copies:
 }
 
 /// Describes the faults that a refresh brings back between hosts which had all lost them, and those
-/// that leave out new hosts.
+/// whose commands have left out a host.
 pub(super) fn refresh_notes(observation: &Observation, copies: &[Rules]) -> BTreeSet<String> {
-    let before = observation.nodes.iter().map(|host| host.rules.clone());
+    let before = observation.nodes.iter().map(|host| host.rules().clone());
     let before = Rules::from_copies(before.collect()).labels();
     let after = Rules::from_copies(copies.to_vec());
 
@@ -170,7 +198,7 @@ pub(super) fn note_unhealed(
 ) -> BTreeSet<NodeName> {
     let known = hosts
         .iter()
-        .filter_map(|(host, _)| host.membership.as_ref())
+        .filter_map(|(host, _)| host.membership())
         .flat_map(|known| &known.members);
     let unnamed: BTreeSet<NodeName> = known
         .clone()
@@ -184,7 +212,7 @@ pub(super) fn note_unhealed(
 
     // Without a network, an earlier `heal` may have left these hosts nothing to remember with.
     let has_nothing = |host: &ObservedNode| {
-        !has_network(&host.status) && host.rules.partitions().next().is_none()
+        !has_network(&host.status) && host.rules().partitions().next().is_none()
     };
     if hosts.iter().all(|(host, _)| has_nothing(host)) {
         unhealed.extend(unreachable.iter().cloned());
@@ -192,12 +220,12 @@ pub(super) fn note_unhealed(
 
     let mut missed = BTreeSet::new();
     let are_alike = |a: &ObservedNode, b: &ObservedNode| {
-        a.rules.is_alike(&b.rules) && a.scope(named) == b.scope(named)
+        a.rules().is_alike(b.rules()) && a.scope(named) == b.scope(named)
     };
     for alike in hosts.chunk_by(|(a, _), (b, _)| are_alike(a, b)) {
         let (host, after) = &alike[0];
         let scope = host.scope(named);
-        for (from, _) in after.healed_paths(&host.rules, &scope) {
+        for (from, _) in after.healed_paths(host.rules(), &scope) {
             let name = &scope.nodes[from].name;
             if from >= named.nodes.len() || unreachable.contains(name) {
                 missed.insert(name.clone());

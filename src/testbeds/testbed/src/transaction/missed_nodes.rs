@@ -64,6 +64,18 @@ pub(super) fn describe_unhealed(
     })
 }
 
+pub(super) fn describe_uncleared(
+    names: &BTreeSet<NodeName>,
+    statuses: &[&NodeStatus],
+) -> Option<String> {
+    (!names.is_empty()).then(|| {
+        format!(
+            "{} may still hold a part of a removed rule; repeat this command with them in the list",
+            list(names, statuses)
+        )
+    })
+}
+
 /// Returns the paths of a new partition that have an end which is `absent`, or has not started.
 /// `earlier` are the rules before it.
 pub(super) fn pending_paths(

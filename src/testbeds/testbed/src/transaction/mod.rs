@@ -1,6 +1,6 @@
 //! The one transaction that changes the rules of a testbed, or the matrix beneath them.
 //!
-//! It locks a [`RuleStore`], reads it, records the change, computes all rows anew and writes them,
+//! It locks a [`RuleStore`], reads it, records the change, and gives each node its new intent,
 //! so concurrent commands lose no change, from whichever machine they run. Every store gets the
 //! same treatment of nodes that fail:
 //!

@@ -3,22 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
+use super::RuleEdit;
 use super::draft::NodePair;
+use longhaul_agent::intent::NodeIntent;
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_core::units::Span;
 use longhaul_network::intended::{
-    NameScope, NetworkChanges, NetworkState, PathOverride, Regions, RuleChange, Rules,
+    NameScope, NetworkChanges, PathOverride, Regions, RuleChange, Rules,
 };
-use longhaul_shaping::{Row, Topology};
+use longhaul_shaping::Topology;
 
 #[derive(Debug, Default)]
 pub struct RuleEditOutcome {
-    /// The nodes at the time of the change, to which `paths` and `rows` refer.
+    /// The nodes at the time of the change, to which `paths` and `intents` refer.
     pub nodes: Vec<Node>,
     /// All paths that the change selects, including those that it leaves as they were.
     pub paths: Vec<PathOverride>,
-    /// Each node's impairments before and after the change.
-    pub rows: Vec<(Row, Row)>,
+    /// Each node's intent before and after the change.
+    pub intents: Vec<(NodeIntent, NodeIntent)>,
     /// The rules after the change.
     pub rules: Rules,
     /// The end of a temporary change.
@@ -28,7 +30,8 @@ pub struct RuleEditOutcome {
     pub backend_note: Option<String>,
     /// The paths of a partition that `paths` omits, as one of their ends does not run.
     pub pending: Vec<[NodeName; 2]>,
-    /// Known ways across a partition, other than its paths. After `heal`, the cuts that remain.
+    /// Known ways across a partition, other than its paths. After `heal` or
+    /// `set --clear`, the rules that should have gone, but remain.
     pub leaks: Vec<String>,
     /// Describes the nodes and the traffic that the change does not reach.
     pub notes: Vec<String>,
@@ -43,9 +46,10 @@ pub struct RuleEditOutcome {
 impl RuleEditOutcome {
     /// Returns the links before and after the change, if there are any.
     pub fn topologies(&self) -> Option<[&Topology; 2]> {
-        self.rows
-            .iter()
-            .find_map(|(before, now)| Some([before.topology.as_deref()?, now.topology.as_deref()?]))
+        self.intents.iter().find_map(|(before, now)| {
+            let [before, now] = [before, now].map(|it| it.row().topology.as_deref());
+            Some([before?, now?])
+        })
     }
 
     /// Returns what the change has done to the network. `scope` is that of the testbed.
@@ -56,10 +60,27 @@ impl RuleEditOutcome {
         } else {
             NameScope::new(&self.nodes, &Regions::default())
         };
-        let rows: (Vec<Row>, Vec<Row>) = self.rows.iter().cloned().unzip();
-        let [before, after] = <[_; 2]>::from(rows)
-            .map(|rows| NetworkState::from_rows(&scope, &rows).without_rule_list());
+        let intents: (Vec<_>, Vec<_>) = self.intents.iter().map(|(a, b)| (a, b)).unzip();
+        let [before, after] = <[_; 2]>::from(intents)
+            .map(|intents| NodeIntent::network(&scope, intents).without_rule_list());
         NetworkChanges::between(&before, &after)
+    }
+
+    /// Names the wider rules that a `set --clear` leaves on its `paths`. They are leaks if it has
+    /// removed no other rule.
+    pub(super) fn report_kept_rules(&mut self, edit: &RuleEdit<'_>, paths: &BTreeSet<NodePair>) {
+        let Some(ports) = edit.change.and_then(|(change, _)| change.cleared_ports()) else {
+            return;
+        };
+        let kept = self.rules.overrides_on(paths, &ports, &edit.scope);
+        let earlier = Rules::newest(self.intents.iter().map(|(before, _)| before.rules()));
+        if earlier.overrides() == self.rules.overrides() {
+            let leaks = kept.iter();
+            self.leaks
+                .extend(leaks.map(|rule| format!("this names no whole rule; {rule}")));
+        } else if ports.is_empty() {
+            self.notes.extend(kept);
+        }
     }
 
     /// Returns the change that lets routes converge, and the time until it is due.
@@ -76,7 +97,7 @@ impl RuleEditOutcome {
         }
         let paths = self.paths.iter().chain(&later.paths);
         let paths: BTreeSet<NodePair> = paths.map(|path| (path.from, path.to)).collect();
-        for ((before, _), (first, _)) in later.rows.iter_mut().zip(self.rows) {
+        for ((before, _), (first, _)) in later.intents.iter_mut().zip(self.intents) {
             *before = first;
         }
         later.paths.clear();
@@ -89,13 +110,13 @@ impl RuleEditOutcome {
     #[must_use]
     pub fn selecting(mut self, paths: &[NodePair]) -> Self {
         for &(from, to) in paths {
-            let (before, now) = &self.rows[from];
-            let base = before.as_applied();
+            let (before, now) = &self.intents[from];
+            let base = before.base();
             self.paths.push(PathOverride {
                 from,
                 to,
-                before: before.current_intent(&self.nodes[to], Some(base)),
-                now: now.current_intent(&self.nodes[to], Some(base)),
+                before: before.row().current_intent(&self.nodes[to], base),
+                now: now.row().current_intent(&self.nodes[to], base),
             });
         }
         self

@@ -1,14 +1,15 @@
-//! [`RuleStore`]: the place in which a testbed keeps its rows and rules.
+//! [`RuleStore`]: the place in which a testbed keeps its intents.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::{NodeFailure, TestbedError};
+use longhaul_agent::intent::NodeIntent;
 use longhaul_agent::protocol::{ApplyOutcome, NodeStatus};
 use longhaul_agent::request_failure::RequestFailure;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_network::intended::{Expiry, Rules};
-use longhaul_shaping::{BackendChoice, Row};
+use longhaul_shaping::BackendChoice;
 
 /// The agents of a testbed, or the objects of a cluster. A store makes no decisions: it only locks,
 /// reads and writes. Nodes are numbered as in the scope of the edit.
@@ -40,7 +41,7 @@ pub struct StoredNetwork {
 }
 
 impl StoredNetwork {
-    /// Returns the nodes that are present and keep a row.
+    /// Returns the nodes that are present and keep an intent.
     pub(super) fn agents(&self) -> impl Iterator<Item = &(NodeIndex, NodeStatus)> {
         let present = self.present.iter();
         present.filter(|(node, _)| !self.agentless.contains(node))
@@ -102,9 +103,9 @@ pub(super) fn failures(
 /// The new contents of a store.
 #[derive(Debug)]
 pub struct NetworkUpdate<'a> {
-    /// The row and backend of each node, or `None` to leave the node without delays.
-    pub nodes: Vec<(NodeIndex, Option<(Row, BackendChoice)>)>,
-    /// The shared rules, which the rows carry too.
+    /// The intent and backend of each node, or `None` to leave the node without delays.
+    pub nodes: Vec<(NodeIndex, Option<(NodeIntent, BackendChoice)>)>,
+    /// The shared rules, which the intents carry too.
     pub rules: Option<&'a Rules>,
     /// The time from now on for which the delays last, or `None` to keep their end.
     pub stay: Option<Duration>,
@@ -114,7 +115,7 @@ pub struct NetworkUpdate<'a> {
 #[derive(Debug, Default)]
 pub struct WriteReport {
     pub failed: AbsentNodes,
-    /// The answers of the agents that have got their rows directly.
+    /// The answers of the agents that have got their intents directly.
     pub applied: BTreeMap<NodeIndex, ApplyOutcome>,
     /// The number of writes to kernels, delay lines and objects.
     pub operations: usize,

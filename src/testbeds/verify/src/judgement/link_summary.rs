@@ -18,9 +18,9 @@ pub fn link_lines<'a>(
 ) -> Vec<String> {
     let lines = statuses.into_iter().filter_map(|(node, status)| {
         let traffic = status.traffic?;
-        let mut paths = status.row.paths.iter();
+        let mut paths = status.row().paths.iter();
         let uplink = paths.find_map(|path| path.impairment.uplink);
-        let downlink = status.row.downlink.as_ref().map(|downlink| downlink.link);
+        let downlink = status.row().downlink.as_ref().map(|downlink| downlink.link);
         let mut parts = Vec::new();
         for (name, link, wait) in [
             ("uplink", uplink, traffic.uplink_wait_ns),

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::net::UnixListener;
 use std::time::SystemTime;
 
+use longhaul_agent::intent::NodeIntent;
 use longhaul_agent::{hold_request, pod_start_gate};
-use longhaul_shaping::{BackendChoice, Row};
+use longhaul_shaping::BackendChoice;
 use longhaul_testbed::{ErrorKind, TestbedError};
 use tokio::task::JoinSet;
 
@@ -59,12 +60,12 @@ impl DelayedPods {
     /// delays.
     pub(super) async fn hold(
         &mut self,
-        rows: Vec<(RegionPod, Row)>,
+        intents: Vec<(RegionPod, NodeIntent)>,
         backend: BackendChoice,
         is_first: bool,
     ) -> ApplyOutcome {
         let mut tasks = JoinSet::new();
-        for (pod, row) in rows {
+        for (pod, intent) in intents {
             let known = self.sessions.remove(&pod.uid);
             let is_late = known.is_none() && !is_first && !pod.is_starting;
             let mut session = known.unwrap_or_else(|| {
@@ -76,7 +77,7 @@ impl DelayedPods {
             });
             tasks.spawn_blocking(move || {
                 let was_lost = session.take_interruption();
-                let held = session.hold(&row, backend).map(|_| session);
+                let held = session.hold(&intent, backend).map(|_| session);
                 (pod, held, was_lost, is_late)
             });
         }

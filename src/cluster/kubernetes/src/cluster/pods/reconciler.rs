@@ -283,9 +283,12 @@ impl PodDelaysReconciler {
         object: &DynamicObject,
     ) -> bool {
         let pods = &snapshot.pods;
-        let rows = task.rows(pods, &snapshot.services, |pod| pod.node == self.node);
-        let has_pods = !rows.is_empty();
-        let outcome = self.pods.hold(rows, task.backend, !self.has_applied).await;
+        let intents = task.intents(pods, &snapshot.services, |pod| pod.node == self.node);
+        let has_pods = !intents.is_empty();
+        let outcome = self
+            .pods
+            .hold(intents, task.backend, !self.has_applied)
+            .await;
         self.interruption = outcome.interruption.or(self.interruption.take());
         let is_applied = outcome.failures.is_empty();
         let problems = snapshot

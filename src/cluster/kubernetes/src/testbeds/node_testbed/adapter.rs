@@ -314,7 +314,7 @@ impl TestbedAdapter for NodeTestbedAdapter {
             } else {
                 status.backend
             };
-            (status.row, node_delays_client::backend_choice(backend))
+            (status.intent, node_delays_client::backend_choice(backend))
         });
         self.objects()
             .keep(row_specs(testbed.nodes(), rows), SystemTime::now() + stay)

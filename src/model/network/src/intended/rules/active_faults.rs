@@ -39,16 +39,15 @@ pub struct ActiveFault {
 }
 
 impl Rules {
-    /// Returns the faults on top of the base of `rows`, without rules that restore the base.
+    /// Returns the faults on top of the base `rows`, without rules that restore the base.
     pub fn active_faults(&self, scope: &NameScope, rows: &[Row]) -> Vec<ActiveFault> {
         let mut faults = Vec::new();
-        let current = self.without_partitions().rows(scope, rows);
+        let current = self.without_partitions().listing_rows(scope, rows);
         for (index, setting) in self.settings.iter().enumerate() {
             let is_waiting = || {
-                setting.effect != SettingEffect::Reset
-                    && !scope
-                        .paths()
-                        .any(|path| setting.paths.contains(scope, path))
+                !scope
+                    .paths()
+                    .any(|path| setting.paths.contains(scope, path))
             };
             if !self.changes_base(setting, scope, rows) && !is_waiting() {
                 continue;
@@ -78,7 +77,7 @@ impl Rules {
                 only: ports.only,
             });
         }
-        faults.extend(self.link_faults(scope, &current));
+        faults.extend(self.link_faults(scope, rows, &current));
         for cut in self.lossy_cuts() {
             let paths: BTreeMap<_, _> = paths_cut_by(std::slice::from_ref(cut), scope)
                 .into_iter()
@@ -127,8 +126,8 @@ impl Rules {
             .filter(|(from, _)| setting.paths.starts_at(scope, *from))
             .any(|(from, row)| {
                 let changed = alone.row(scope, from, row);
-                changed.downlink != row.as_applied().downlink
-                    || !changed.set_paths(&scope.nodes, from).is_empty()
+                changed.downlink != row.downlink
+                    || !changed.set_paths(row, &scope.nodes, from).is_empty()
             })
     }
 
@@ -150,15 +149,14 @@ impl Rules {
         {
             let [with, without, alone] = [settings, &settings[1..], &settings[..1]].map(|part| {
                 let own = part.iter().filter(|one| one.paths.starts_at(scope, from));
-                self.with_only(own).row(scope, from, row)
+                self.with_only(own).listing_row(scope, from, row)
             });
-            for path in with.set_paths(&scope.nodes, from) {
+            for path in with.set_paths(row, &scope.nodes, from) {
                 let receiver = &scope.nodes[path.to];
                 let services =
                     AffectedServices::select(&current[from], receiver, |service, treatment| {
-                        let [base, with, without, alone] =
-                            [row.as_applied(), &with, &without, &alone]
-                                .map(|row| impairment_of(row, receiver, service));
+                        let [base, with, without, alone] = [row, &with, &without, &alone]
+                            .map(|row| impairment_of(row, receiver, service));
                         let is_changed = with != base && with != without;
                         match treatment {
                             Treatment::Exempt | Treatment::Blocked => false,

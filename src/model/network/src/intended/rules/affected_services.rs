@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use longhaul_core::topology::Node;
+use super::{NameScope, Rules};
+use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_shaping::{
-    Hop, Impairment, PathImpairments, PortRange, PortSide, Precedence, ProtocolPorts, Route, Row,
+    Hop, Impairment, PortRange, PortSide, Precedence, ProtocolPorts, Route, Row, RowPath,
     TransportProtocol,
 };
 
@@ -94,7 +95,7 @@ impl AffectedServices {
                 services.insert(service, is_affected(service, Treatment::Exempt));
             }
         }
-        let path = current_path(row, receiver);
+        let path = row.to_node(receiver);
         for (service, impairment) in path
             .ports
             .into_iter()
@@ -179,13 +180,34 @@ fn rank(service: ProtocolPorts, packets: PacketClass) -> Option<Precedence> {
     .min()
 }
 
-fn current_path(row: &Row, receiver: &Node) -> PathImpairments {
-    row.current_intent(receiver, row.applied.as_deref())
+impl Rules {
+    /// Like [`row`](Self::row), but a service of `base` keeps a path even if it is now unimpaired.
+    pub(super) fn listing_row(&self, scope: &NameScope, from: NodeIndex, base: &Row) -> Row {
+        let mut row = self.row(scope, from, base);
+        for path in &base.paths {
+            let first = path.selectors.first();
+            if first
+                .is_some_and(|it| it.service != ProtocolPorts::All && row.exclusions.contains(it))
+            {
+                row.paths.push(RowPath {
+                    selectors: path.selectors.clone(),
+                    impairment: Impairment::default(),
+                });
+            }
+        }
+        row
+    }
+
+    pub(super) fn listing_rows(&self, scope: &NameScope, base: &[Row]) -> Vec<Row> {
+        let rows = base.iter().enumerate();
+        rows.map(|(from, base)| self.listing_row(scope, from, base))
+            .collect()
+    }
 }
 
 /// Returns the impairment of a service without its random stream, which differs between services.
 pub(super) fn impairment_of(row: &Row, receiver: &Node, service: ProtocolPorts) -> Impairment {
-    let mut path = current_path(row, receiver);
+    let mut path = row.to_node(receiver);
     path.set_apart(service);
     let own = path.ports.into_iter().find(|(known, _)| *known == service);
     let mut impairment = own.map_or(path.all, |(_, impairment)| impairment);

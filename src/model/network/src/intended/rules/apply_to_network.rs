@@ -13,12 +13,13 @@ impl Rules {
         let mut network = base.clone();
         network.downlinks.clear();
         for from in 0..nodes.len() {
-            let row = self.row(scope, from, &base.row(nodes, from));
+            let before = base.row(nodes, from);
+            let row = self.row(scope, from, &before);
             network.topology.clone_from(&row.topology);
             network
                 .downlinks
                 .extend(row.downlink.as_ref().map(|downlink| (from, downlink.link)));
-            for changed in row.set_paths(nodes, from) {
+            for changed in row.set_paths(&before, nodes, from) {
                 let path = &mut network.paths[from * nodes.len() + changed.to];
                 // Rows derive a stream and a seed for each path, which a network does not have yet.
                 let seed = path.all.seed;

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
-use super::{NameScope, Partition, PortFilter, Rejection, Rules, serialization};
+use super::{NameScope, Partition, PortFilter, Rejection, Rules, rule_text};
 use crate::intended::{AccessProfile, PathRule, Regions};
 
 /// A command that changes the rules.
@@ -13,7 +13,7 @@ use crate::intended::{AccessProfile, PathRule, Regions};
 #[serde(rename_all = "snake_case")]
 #[allow(clippy::large_enum_variant)] // A command has only a few.
 pub enum RuleChange {
-    Set(#[serde(with = "serialization::as_text")] PathRule),
+    Set(#[serde(with = "rule_text")] PathRule),
     /// Puts `nodes` behind an access network, for their paths to and from `peers` or all nodes.
     Profile {
         profile: AccessProfile,
@@ -67,7 +67,7 @@ impl RuleChange {
 
     pub(super) fn accepts_ports(&self) -> bool {
         match self {
-            Self::Set(rule) => rule.link().is_none() && !rule.changes_links() && !rule.puts_back(),
+            Self::Set(rule) => rule.link().is_none() && !rule.changes_links(),
             other => matches!(
                 other,
                 Self::Profile { .. } | Self::Partition(_) | Self::Heal(_)
@@ -82,6 +82,16 @@ impl RuleChange {
             Self::Selected(_, change) => change.cuts(),
             other => matches!(other, Self::Partition(_)),
         }
+    }
+
+    /// Returns the ports that the change names, if it is a `set --clear` of paths.
+    pub fn cleared_ports(&self) -> Option<PortFilter> {
+        let (ports, change) = match self {
+            Self::Selected(ports, inner) => (ports.clone(), &**inner),
+            other => (PortFilter::default(), other),
+        };
+        matches!(change, Self::Set(rule) if rule.puts_back() && rule.link().is_none())
+            .then_some(ports)
     }
 
     /// Returns `true` if the change only takes back earlier ones.

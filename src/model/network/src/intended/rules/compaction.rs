@@ -10,14 +10,12 @@ use longhaul_core::units::{Probability, Span};
 pub(super) fn push(settings: &mut Vec<PathSetting>, new: PathSetting) {
     match &new.effect {
         // The earlier settings count again when this one ends, unless they end first.
-        SettingEffect::Profile(_) | SettingEffect::Reset | SettingEffect::Shift(_)
-            if new.until.is_some() => {}
+        SettingEffect::Profile(_) | SettingEffect::Shift(_) if new.until.is_some() => {}
         SettingEffect::Profile(_) | SettingEffect::WithoutProfile(_) => settings.retain(|old| {
             !(matches!(old.effect, SettingEffect::Profile(_))
                 && old.paths == new.paths
                 && new.replaces_profile(old))
         }),
-        SettingEffect::Reset => settings.retain(|old| !new.paths.undoes(&old.paths)),
         SettingEffect::Delay(_) => settings.retain(|old| {
             !(matches!(
                 old.effect,
@@ -28,9 +26,6 @@ pub(super) fn push(settings: &mut Vec<PathSetting>, new: PathSetting) {
         SettingEffect::Fields(fields) => drop_overwritten(settings, &new, &fields.0),
     }
     settings.push(new);
-    let is_reset = |setting: &&PathSetting| setting.effect == SettingEffect::Reset;
-    let leading = settings.iter().take_while(is_reset).count();
-    settings.drain(..leading);
 }
 
 impl PathSetting {
@@ -42,7 +37,11 @@ impl PathSetting {
         let outlasts = self
             .until
             .is_none_or(|until| until != UNDECIDED && !until.spares(other.until));
-        outlasts && self.covers(other)
+        // `other` would count again after a `set --clear` that names only this one.
+        let [own, theirs] = [&self.paths, &other.paths];
+        let is_cleared_too =
+            own.among == theirs.among && (own.both_ways == theirs.both_ways || own.from == own.to);
+        outlasts && is_cleared_too && self.covers(other)
     }
 }
 
@@ -56,7 +55,7 @@ fn push_shift(settings: &mut Vec<PathSetting>, new: &PathSetting) {
             && setting.until.is_none()
             && setting.tag.is_none();
         match &mut setting.effect {
-            SettingEffect::Reset | SettingEffect::Delay(_) => sum = None,
+            SettingEffect::Delay(_) => sum = None,
             SettingEffect::Shift(shift) if is_same => match &mut sum {
                 Some(sum) => **sum = sum.saturating_add(std::mem::take(shift)),
                 None => sum = Some(shift),

@@ -32,8 +32,7 @@ impl Rules {
             return Err(RuleError::CutsNothing(cut.stated));
         }
 
-        self.check_length(&cut)?;
-        self.perform(Operation::Cut(cut));
+        self.add_cut(cut);
         Ok(selected)
     }
 
@@ -50,8 +49,7 @@ impl Rules {
             return Err(RuleError::RejectsNothing(cut.paths.from.to_string()));
         }
 
-        self.check_length(&cut)?;
-        self.perform(Operation::Cut(cut));
+        self.add_cut(cut);
         Ok(selected)
     }
 
@@ -150,15 +148,12 @@ impl Rules {
         })
     }
 
-    /// Fails if a temporary rule would end one that was meant to last longer.
-    pub(super) fn check_length(&self, cut: &ResolvedPartition) -> Result<(), RuleError> {
-        let is_outlasted = self.cuts.iter().any(|known| {
-            known.is_same(cut) && cut.until.is_some_and(|until| until.spares(known.until))
-        });
-        if self.concerns_holder(&cut.paths) && is_outlasted {
-            return Err(RuleError::LastsLonger(cut.label()));
+    /// Adds a partition or rejection in place of an equal one, whichever of them ends first.
+    fn add_cut(&mut self, cut: ResolvedPartition) {
+        if cut.until.is_some() {
+            self.perform(Operation::Lift(cut.clone()));
         }
-        Ok(())
+        self.perform(Operation::Cut(cut));
     }
 
     pub(super) fn sides(

@@ -41,31 +41,17 @@ struct SenderSettings<'a> {
 impl Rules {
     /// Returns the rows of all nodes, as [`row`](Self::row) does.
     pub fn rows(&self, scope: &NameScope, base: &[Row]) -> Vec<Row> {
-        let stored = self.stored();
-        let rows = base.iter().enumerate().map(|(from, base)| Row {
-            rules: self.scheduled(stored.clone(), scope, from),
-            ..self.evaluate(scope, from, base)
-        });
-        rows.collect()
+        let rows = base.iter().enumerate();
+        rows.map(|(from, base)| self.row(scope, from, base))
+            .collect()
     }
 
-    /// Returns the row of node `from`. It remembers `base`, and carries a copy of the rules.
+    /// Returns the row that the rules make of the `base` of node `from`.
     pub fn row(&self, scope: &NameScope, from: NodeIndex, base: &Row) -> Row {
-        Row {
-            rules: self.scheduled(self.stored(), scope, from),
-            ..self.evaluate(scope, from, base)
-        }
-    }
-
-    fn evaluate(&self, scope: &NameScope, from: NodeIndex, base: &Row) -> Row {
-        let base = Row {
-            rules: None,
-            ..base.as_applied().clone()
-        };
         if self.is_empty() {
-            return base;
+            return base.clone();
         }
-        let sender = self.sender(scope, from, &base);
+        let sender = self.sender(scope, from, base);
         let mut row = base.clone();
         for to in scope.peers(from) {
             if let Some(intent) = sender.intent(to) {
@@ -77,7 +63,7 @@ impl Rules {
                 .map(|cut| &cut.ports)
                 .collect();
             if cuts.iter().copied().any(PortFilter::is_empty) {
-                row.cut(&scope.nodes, (from, to), &base);
+                row.cut(&scope.nodes, (from, to), base);
             } else if !cuts.is_empty() {
                 cut_ports(&mut row, scope, (from, to), &cuts);
             }
@@ -88,13 +74,10 @@ impl Rules {
         if let Some((topology, _)) = sender.rerouted {
             row.topology = Some(topology.into());
         }
-        if row == base {
+        if row == *base {
             return row;
         }
-        Row {
-            applied: Some(Box::new(base)),
-            ..row.protecting(&scope.protected, from)
-        }
+        row.protecting(&scope.protected, from)
     }
 
     fn sender<'a>(
@@ -114,10 +97,7 @@ impl Rules {
         ];
         let mut links = base_links;
         for setting in &settings {
-            let is_selected = |to| setting.paths.contains(scope, (from, to));
             match &setting.effect {
-                // All paths of a node share its links, so they are only reset together.
-                SettingEffect::Reset if scope.peers(from).all(is_selected) => links = base_links,
                 SettingEffect::Fields(fields) => links = change_links(&fields.0, links, base_links),
                 _ => {
                     if let Some(rule) = setting.profile_links(scope, from) {
@@ -152,7 +132,7 @@ impl Rules {
         scope: &NameScope,
         base: &[Row],
     ) -> Result<(), ImpairmentFileErrorKind> {
-        if rule.puts_back() || paths.is_empty() {
+        if paths.is_empty() {
             return Ok(());
         }
         let names: Vec<_> = scope.nodes.iter().map(|node| node.name.clone()).collect();
@@ -160,7 +140,7 @@ impl Rules {
         let mut has_link = false;
         for paths in paths.chunk_by(|a, b| a.0 == b.0) {
             let from = paths[0].0;
-            let sender = self.sender(scope, from, base[from].as_applied());
+            let sender = self.sender(scope, from, &base[from]);
             for &(_, to) in paths {
                 let before = sender.intent(to);
                 let before = before.unwrap_or_else(|| sender.base.to_node(&scope.nodes[to]));
@@ -200,9 +180,7 @@ impl SenderSettings<'_> {
     fn intent(&self, to: NodeIndex) -> Option<PathImpairments> {
         let mut settings = self.settings.clone();
         settings.retain(|setting| setting.paths.contains(self.scope, (self.from, to)));
-        let settings = settings
-            .rsplit(|setting| setting.effect == SettingEffect::Reset)
-            .next()?;
+        let settings = &settings[..];
         let is_profile =
             |setting: &&PathSetting| matches!(setting.effect, SettingEffect::Profile(_));
         let expanded = (settings.iter().any(is_profile))
@@ -277,7 +255,6 @@ pub(super) fn impair<'a>(
                 nanos = (nanos - signed(profile.one_way())).max(0);
                 profile.calm(&mut impairment);
             }
-            SettingEffect::Reset => {}
         }
     }
     impairment.uplink = uplink;

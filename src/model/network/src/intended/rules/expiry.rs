@@ -1,7 +1,6 @@
 //! The ends of temporary rules. Each agent ends them by itself, so the version stays the same.
 
 use super::link_rules::LinkRules;
-use super::setting::SettingEffect;
 use super::{Expiry, Rules};
 use longhaul_shaping::Topology;
 
@@ -46,8 +45,7 @@ impl Rules {
 
     /// Keeps only the rules that outlast the applied network: those of paths with their own end.
     pub fn end_network(&mut self) {
-        self.settings
-            .retain(|setting| setting.until.is_some() || setting.effect == SettingEffect::Reset);
+        self.settings.retain(|setting| setting.until.is_some());
         self.cuts.retain(|cut| cut.until.is_some());
         self.links = LinkRules::default();
         self.profiles.clear();

@@ -1,7 +1,7 @@
 //! The rules of hosts, whose commands may each name other hosts.
 //!
 //! No command need see all of them, so no copy is the newest. Each host has its own, and a rule is
-//! confined to the hosts that its command named.
+//! confined to the hosts that its command named, and to those that join their network later.
 
 use std::collections::BTreeSet;
 
@@ -18,20 +18,11 @@ impl Rules {
 
     /// Makes the rules refer to the same nodes by their new names.
     pub fn rename(&mut self, nodes: &[(LookupNode, NodeName)]) {
-        let find = |name: &str| {
-            nodes
-                .iter()
-                .find(|(old, _)| old.name.as_str() == name)
-                .map(|(_, new)| new)
-        };
+        let find = |name: &str| new_name(name, nodes);
         let renamed = |name: &NodeName| find(name.as_str()).unwrap_or(name).clone();
         let renamed_text = |name: &str| find(name).map_or(name, NodeName::as_str).to_owned();
         for paths in self.selections() {
-            paths.from.rename(nodes);
-            paths.to.rename(nodes);
-            if let Some(among) = &mut paths.among {
-                *among = among.iter().map(renamed).collect();
-            }
+            rename_paths(paths, nodes);
         }
         let logged = self.journal.iter_mut().flat_map(Journal::partitions);
         for stated in self
@@ -55,6 +46,19 @@ impl Rules {
         self.members = self.members.iter().map(renamed).collect();
         if let Some(journal) = &mut self.journal {
             journal.rename(renamed);
+        }
+    }
+
+    /// Extends the rules to the hosts of `scope` that join the `network`. A rule whose command has
+    /// left out a member of that network stays confined.
+    pub fn admit_newcomers(&mut self, network: &BTreeSet<NodeName>, scope: &NameScope) {
+        for paths in self.selections() {
+            let ends = paths.ends(&scope.members);
+            if let Some(among) = &mut paths.among
+                && ends.intersection(network).all(|name| among.contains(name))
+            {
+                among.extend(ends);
+            }
         }
     }
 
@@ -143,6 +147,23 @@ impl Rules {
         settings
             .chain(self.cuts.iter_mut().map(|cut| &mut cut.paths))
             .chain(self.journal.iter_mut().flat_map(Journal::selections))
+    }
+}
+
+fn new_name<'a>(name: &str, nodes: &'a [(LookupNode, NodeName)]) -> Option<&'a NodeName> {
+    let found = nodes.iter().find(|(old, _)| old.name.as_str() == name);
+    found.map(|(_, new)| new)
+}
+
+fn rename_paths(paths: &mut PathSelection, nodes: &[(LookupNode, NodeName)]) {
+    paths.from.rename(nodes);
+    paths.to.rename(nodes);
+    if let Some(among) = &mut paths.among {
+        let renamed = |name: &NodeName| new_name(name.as_str(), nodes).unwrap_or(name).clone();
+        *among = among.iter().map(renamed).collect();
+    }
+    for spared in &mut paths.spared {
+        rename_paths(spared, nodes);
     }
 }
 

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::clearing::Clearing;
 use super::link_rules::LinkRules;
 use super::node_selection::PathSelection;
 use super::setting::{PathSetting, SettingEffect};
-use super::{Expiry, NameScope, Partition, ResolvedPartition, RuleError, Rules, compaction};
+use super::{Expiry, NameScope, Partition, ResolvedPartition, Rules, compaction};
 use longhaul_core::topology::NodeName;
 
 /// The number of entries that are kept although all hosts have got them. One may reboot before the
@@ -61,7 +62,12 @@ struct Entry {
 #[serde(rename_all = "snake_case")]
 pub(super) enum Operation {
     Set(PathSetting),
+    Clear(Clearing),
     Cut(ResolvedPartition),
+    /// These two remove the rule that an equal, temporary one replaces. They stay in the journal
+    /// after its end, so that the replaced rule cannot return.
+    Unset(PathSetting),
+    Lift(ResolvedPartition),
     /// Ends the partition that was stated like this, or all partitions and rejections.
     Heal(Option<Partition>),
     /// Ends the partitions or rejections that have the same effect as this one.
@@ -100,7 +106,10 @@ impl Journal {
             .iter_mut()
             .filter_map(|entry| match &mut entry.operation {
                 Operation::Set(PathSetting { paths, .. })
+                | Operation::Unset(PathSetting { paths, .. })
+                | Operation::Clear(Clearing { paths, .. })
                 | Operation::Cut(ResolvedPartition { paths, .. })
+                | Operation::Lift(ResolvedPartition { paths, .. })
                 | Operation::Undo(ResolvedPartition { paths, .. }) => Some(paths),
                 Operation::Heal(_) | Operation::Links(_) => None,
             })
@@ -112,9 +121,14 @@ impl Journal {
         self.entries
             .iter_mut()
             .filter_map(|entry| match &mut entry.operation {
-                Operation::Cut(cut) | Operation::Undo(cut) => Some(&mut cut.stated),
+                Operation::Cut(cut) | Operation::Lift(cut) | Operation::Undo(cut) => {
+                    Some(&mut cut.stated)
+                }
                 Operation::Heal(stated) => stated.as_mut(),
-                Operation::Set(_) | Operation::Links(_) => None,
+                Operation::Set(_)
+                | Operation::Unset(_)
+                | Operation::Clear(_)
+                | Operation::Links(_) => None,
             })
             .chain(saved.map(|cut| &mut cut.stated))
     }
@@ -125,19 +139,22 @@ impl Operation {
     fn replaces(&self, earlier: &Self) -> bool {
         match (self, earlier) {
             (Self::Set(new), Self::Set(old)) => {
-                new.effect == SettingEffect::Reset && new.paths.undoes(&old.paths)
-                    || new.has_same_ports(old)
-                        && new.paths == old.paths
-                        && new.until.is_none()
-                        && matches!(
-                            (&new.effect, &old.effect),
-                            (
-                                SettingEffect::Delay(_),
-                                SettingEffect::Delay(_) | SettingEffect::Shift(_)
-                            )
+                new.has_same_ports(old)
+                    && new.paths == old.paths
+                    && new.until.is_none()
+                    && matches!(
+                        (&new.effect, &old.effect),
+                        (
+                            SettingEffect::Delay(_),
+                            SettingEffect::Delay(_) | SettingEffect::Shift(_)
                         )
+                    )
             }
-            (Self::Heal(None), Self::Heal(_) | Self::Cut(_) | Self::Undo(_))
+            (Self::Clear(new), Self::Set(old) | Self::Unset(old)) => new.names(old),
+            (Self::Clear(new), Self::Clear(old)) => new == old,
+            (Self::Unset(new), Self::Set(old) | Self::Unset(old)) => *new == old.without_end(),
+            (Self::Lift(new), Self::Cut(old) | Self::Lift(old)) => new.is_same(old),
+            (Self::Heal(None), Self::Heal(_) | Self::Cut(_) | Self::Lift(_) | Self::Undo(_))
             | (Self::Links(_), Self::Links(_)) => true,
             (Self::Heal(Some(new)), Self::Heal(Some(old))) => new.is_same(old),
             (Self::Heal(Some(new)), Self::Cut(old)) => old.is_partition(new),
@@ -166,14 +183,6 @@ impl Rules {
         are_all_present: bool,
         number: u64,
     ) {
-        if self.journal.is_none() && self.is_standalone {
-            // Version 0.5.0 listed the hosts once for all rules.
-            let members = self.members.clone();
-            for paths in self.selections() {
-                paths.among = Some(members.clone());
-            }
-        }
-
         let kept_until = if are_all_present {
             None
         } else if present.len() < scope.nodes.len() {
@@ -303,7 +312,7 @@ impl Rules {
                     && !self.settings.contains(setting)
             }
             Operation::Cut(cut) => cut.until.is_some() && !self.cuts.contains(cut),
-            Operation::Heal(_) | Operation::Undo(_) | Operation::Links(_) => false,
+            _ => false,
         }
     }
 
@@ -325,16 +334,12 @@ impl Rules {
     }
 
     /// Makes the last change of a `peer` that was alike, without validating it for all paths again.
-    pub fn repeat_change(&mut self, peer: &Self) -> Result<(), RuleError> {
+    pub fn repeat_change(&mut self, peer: &Self) {
         let entries = peer.journal.iter().flat_map(|journal| &journal.entries);
         for entry in entries.filter(|entry| entry.id.0 == peer.last_change()) {
-            if let Operation::Cut(cut) = &entry.operation {
-                self.check_length(cut)?;
-            }
             self.perform(entry.operation.clone());
         }
         self.version = peer.version.max(self.version + 1);
-        Ok(())
     }
 
     /// Carries out a step of the current change.
@@ -364,6 +369,9 @@ impl Rules {
     fn replay(&mut self, operation: Operation) {
         match operation {
             Operation::Set(setting) => compaction::push(&mut self.settings, setting),
+            Operation::Unset(unset) => self.settings.retain(|old| old.without_end() != unset),
+            Operation::Clear(clearing) => self.settings.retain(|old| !clearing.names(old)),
+            Operation::Lift(cut) => self.cuts.retain(|known| !known.is_same(&cut)),
             Operation::Cut(cut) => {
                 self.cuts.retain(|known| !known.is_same(&cut));
                 self.cuts.push(cut);

@@ -12,10 +12,13 @@ type Routes = BTreeMap<NodePair, Route>;
 impl Rules {
     /// Returns the changes of links. They affect the paths that use the link, and those that they
     /// divert. The `current` rows have all rules but partitions.
-    pub(super) fn link_faults(&self, scope: &NameScope, current: &[Row]) -> Vec<ActiveFault> {
-        let base = current
-            .iter()
-            .find_map(|row| row.as_applied().topology.as_deref());
+    pub(super) fn link_faults(
+        &self,
+        scope: &NameScope,
+        base: &[Row],
+        current: &[Row],
+    ) -> Vec<ActiveFault> {
+        let base = base.iter().find_map(|row| row.topology.as_deref());
         let Some(base) = base.filter(|_| !self.links.is_empty()) else {
             return Vec::new();
         };

@@ -8,8 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::change::until_suffix;
 use super::compaction::switches;
 use super::evaluate::impair;
-use super::serialization::as_text;
-use super::{Expiry, effects};
+use super::{Expiry, effects, rule_text};
 use crate::intended::resolved_rule::NodePair;
 use crate::intended::shared_links::with_default_queue;
 use crate::intended::{
@@ -35,7 +34,7 @@ pub(super) struct LinkRules {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct LinkSetting(#[serde(with = "as_text")] PathRule);
+struct LinkSetting(#[serde(with = "rule_text")] PathRule);
 
 impl LinkRules {
     pub(super) fn is_empty(&self) -> bool {
@@ -120,6 +119,7 @@ impl LinkRules {
                 hop.is_failed = state == LinkState::Failed;
                 hop.is_avoided = hop.is_failed;
             }
+            // A rule that 0.8.0 has stored may reset one direction.
             let since_reset = rules.rsplit(|rule| rule.puts_back()).take(1).flatten();
             let effects: Vec<_> = since_reset.flat_map(|rule| effects(rule)).collect();
             hop.impairment = with_default_queue(impair(hop.impairment.clone(), &effects));
@@ -150,7 +150,7 @@ impl LinkRules {
             // A lasting change would otherwise stay hidden beneath a temporary one.
             self.temporary
                 .retain(|(LinkSetting(old), _)| !(replaces(&fields, old) || hides(old, &fields)));
-            if !fields.puts_back() || fields.link_start().is_some() {
+            if !fields.puts_back() {
                 self.changes.push(LinkSetting(fields));
             }
         }
@@ -233,7 +233,9 @@ fn replaces(new: &PathRule, old: &PathRule) -> bool {
     let has_same_fields = old.0.fields().eq(new.0.fields())
         && old.state().is_none()
         && switches(&old.0) == switches(&new.0);
-    covers && (new.puts_back() || has_same_fields && !is_relative)
+    // Either direction names a rule for both.
+    let is_named = new.link() == old.link() && old.link_start().is_none() && old.state().is_none();
+    (covers || is_named) && new.puts_back() || covers && has_same_fields && !is_relative
 }
 
 /// Returns the routes from node `from` of `scope` to each of its nodes. A node that `topology` does

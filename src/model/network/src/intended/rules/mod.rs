@@ -10,6 +10,7 @@ mod active_faults;
 mod affected_services;
 mod apply_to_network;
 mod change;
+mod clearing;
 mod compaction;
 mod cuts;
 mod evaluate;
@@ -18,14 +19,16 @@ mod host_copies;
 mod journal;
 mod link_faults;
 mod link_rules;
+mod node_rules;
 mod node_selection;
 mod partition;
 mod port_filter;
 mod profiles;
 mod rejection;
 mod restoration;
-mod serialization;
+mod rule_text;
 mod setting;
+mod stored_text;
 mod tags;
 #[cfg(test)]
 mod tests;
@@ -42,6 +45,7 @@ pub use self::change::{Expiry, RuleChange};
 use self::cuts::paths_cut_by;
 use self::journal::{Journal, Operation};
 use self::link_rules::{LinkRules, rerouted_paths};
+pub use self::node_rules::NodeRules;
 pub use self::node_selection::NameScope;
 use self::node_selection::{PathSelection, RuleEndpoint};
 pub use self::partition::Partition;
@@ -51,7 +55,6 @@ pub use self::rejection::{
     ActiveRejection, NodeRejection, Rejection, RejectionSettings, ServerFilter,
 };
 pub use self::restoration::RefreshStamp;
-pub use self::serialization::NodeRules;
 use self::setting::{PathSetting, SettingEffect, effects, signed};
 use super::resolved_rule::NodePair;
 use super::{
@@ -71,8 +74,6 @@ pub enum RuleError {
     NotForPorts,
     #[error("connections within `{0}` cannot be rejected; choose another node with --client")]
     RejectsNothing(String),
-    #[error("the {0} exists already and lasts longer; end it with `longhaul heal` first")]
-    LastsLonger(String),
     #[error("only a partition or a rejection can be undone by itself")]
     NotUndoable,
     #[error("there is no partition {0}; {known}", known = list(.1))]
@@ -82,11 +83,6 @@ pub enum RuleError {
         .0.join("; ")
     )]
     NotLimitedToServers(Vec<String>),
-    #[error(
-        "cannot read the `set` rules and partitions stored on the nodes: {0}; apply the delays \
-         again"
-    )]
-    Unreadable(#[from] serde_json::Error),
 }
 
 /// The `set` rules, partitions and rejections of a testbed.
@@ -167,6 +163,10 @@ impl Rules {
     pub fn adopt_file(&mut self, definitions: &Self, end: Option<Expiry>) {
         let before = self.clone();
         self.regions.clone_from(&definitions.regions);
+        for paths in self.selections() {
+            paths.from.follow_groups(&definitions.regions);
+            paths.to.follow_groups(&definitions.regions);
+        }
         self.profiles.clone_from(&definitions.profiles);
         self.is_standalone = false;
         self.network_end = end;
@@ -179,6 +179,22 @@ impl Rules {
 
     pub const fn version(&self) -> u64 {
         self.version
+    }
+
+    /// Makes the next change count as more recent than any from before `now`, such as one that a
+    /// node has kept when it missed a rollback. Equal changes of two commands then differ too.
+    pub fn begin_at(&mut self, now: Expiry) {
+        self.version = self.version.max(now.0);
+    }
+
+    /// Returns the hosts that the last change named.
+    pub const fn members(&self) -> &BTreeSet<NodeName> {
+        &self.members
+    }
+
+    /// Returns `true` if neither a command nor a file has left anything here.
+    pub fn is_unset(&self) -> bool {
+        *self == Self::default()
     }
 
     /// Returns `true` if the rules leave every base unchanged.
@@ -277,9 +293,7 @@ impl Rules {
         regions: &Regions,
         base: &[Row],
     ) -> Result<Vec<NodePair>, RuleError> {
-        let topology = base
-            .iter()
-            .find_map(|row| row.as_applied().topology.as_deref());
+        let topology = base.iter().find_map(|row| row.topology.as_deref());
         let links_before = topology.map(|base| self.links.on(base));
         let all_ports = PortFilter::default();
         let (ports, change) = match change {
@@ -342,7 +356,10 @@ impl Rules {
             }
             RuleChange::Set(rule) => {
                 let paths = self.set(rule, ports, until, scope, regions, base)?;
-                if let Some(topology) = topology.filter(|_| rule.puts_back_all()) {
+                if let Some(topology) = topology
+                    && rule.puts_back_all()
+                    && ports.is_empty()
+                {
                     self.links.reset(topology);
                 }
                 paths
@@ -384,23 +401,12 @@ impl Rules {
             from: scope.resolve(&from, regions, &self.regions)?,
             to: scope.resolve(&to, regions, &self.regions)?,
             both_ways: rule.0.between.is_some(),
-            among: None,
+            ..PathSelection::default()
         };
         let paths = self.confined(paths, scope);
-        let mut selected = select(&paths, scope)?;
+        let selected = select(&paths, scope)?;
         if rule.puts_back() {
-            let undone: Vec<_> = self
-                .settings
-                .iter()
-                .filter(|old| paths.undoes(&old.paths))
-                .collect();
-            selected = scope
-                .paths()
-                .filter(|path| {
-                    paths.contains(scope, *path)
-                        || undone.iter().any(|old| old.paths.contains(scope, *path))
-                })
-                .collect();
+            return Ok(self.clear_settings(paths, ports, scope));
         }
         let own = rule.0.service.map(|service| service.value);
         for service in ports.services(own) {
@@ -429,7 +435,7 @@ impl Rules {
                 None => RuleEndpoint::everyone(),
             },
             both_ways: true,
-            among: None,
+            ..PathSelection::default()
         };
         Ok(self.confined(paths, scope))
     }

@@ -35,10 +35,13 @@ pub(super) struct RuleEndpoint {
     names: BTreeSet<String>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     regions: BTreeSet<String>,
+    /// The regions of a file whose nodes are among `names`. A refresh adds their new nodes.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    groups: BTreeSet<String>,
 }
 
 /// The paths that a rule selects, whichever nodes exist.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct PathSelection {
     pub(super) from: RuleEndpoint,
     pub(super) to: RuleEndpoint,
@@ -46,6 +49,9 @@ pub(super) struct PathSelection {
     /// The only nodes that can be ends, if the rule must not extend to hosts that are named later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) among: Option<BTreeSet<NodeName>>,
+    /// The paths that `set --clear` of 0.8.0 has taken out of a stored rule.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) spared: Vec<Self>,
 }
 
 impl NameScope {
@@ -110,7 +116,7 @@ impl NameScope {
             let side = self
                 .given_region(name, given)
                 .or_else(|| self.find(name, region.is_some()))
-                .or_else(|| file.get(name).cloned())
+                .or_else(|| Some(file.get(name)?.clone().into_group(name)))
                 .or_else(|| self.by_host_name(text))
                 .ok_or_else(|| match region {
                     Some(_) => ImpairmentFileErrorKind::UnknownRegion(name.to_owned()),
@@ -118,6 +124,7 @@ impl NameScope {
                 })?;
             all.names.extend(side.names);
             all.regions.extend(side.regions);
+            all.groups.extend(side.groups);
         }
         Ok(all)
     }
@@ -171,7 +178,7 @@ impl NameScope {
                 let selected = self.members.iter().map(|node| side.contains(node));
                 selected.eq(inside.iter().copied())
             });
-        Some(by_label.unwrap_or_else(|| self.listing(inside)))
+        Some(by_label.unwrap_or_else(|| self.listing(inside).into_group(name)))
     }
 
     fn find(&self, name: &str, is_region: bool) -> Option<RuleEndpoint> {
@@ -206,7 +213,23 @@ impl RuleEndpoint {
             .into_iter()
             .map(|entry| (entry.to_owned(), fold(entry)))
             .unzip();
-        Self { names, regions }
+        Self {
+            names,
+            regions,
+            ..Self::default()
+        }
+    }
+
+    fn into_group(mut self, name: &str) -> Self {
+        self.groups.insert(name.to_owned());
+        self
+    }
+
+    /// Adds the nodes that its groups have in a new file with these `regions`.
+    pub(super) fn follow_groups(&mut self, regions: &BTreeMap<String, Self>) {
+        for region in self.groups.iter().filter_map(|name| regions.get(name)) {
+            self.names.extend(region.names.iter().cloned());
+        }
     }
 
     fn named(name: &str) -> Self {
@@ -245,9 +268,20 @@ impl RuleEndpoint {
             || region.is_some_and(|region| self.regions.contains(&fold(region)))
     }
 
-    fn covers(&self, other: &Self) -> bool {
+    /// Returns `true` if this selects all nodes of `other`, whichever exist.
+    pub(super) fn covers(&self, other: &Self) -> bool {
         self.is_everyone()
             || self.names.is_superset(&other.names) && self.regions.is_superset(&other.regions)
+    }
+
+    /// Like [`covers`](Self::covers), but also if that holds only for the members of `scope`.
+    pub(super) fn includes(&self, other: &Self, scope: &NameScope) -> bool {
+        let known = scope.members.iter().chain(&scope.absent);
+        let mut selected = known.filter(|node| other.contains(node)).peekable();
+        self.covers(other)
+            || !other.is_everyone()
+                && selected.peek().is_some()
+                && selected.all(|node| self.contains(node))
     }
 }
 
@@ -266,19 +300,39 @@ impl fmt::Display for PathSelection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { from, to, .. } = self;
         if self.both_ways {
-            write!(f, "between {from} and {to}")
+            write!(f, "between {from} and {to}")?;
         } else {
-            write!(f, "from {from} to {to}")
+            write!(f, "from {from} to {to}")?;
         }
+        let mut spared = self.spared.iter();
+        spared.try_for_each(|paths| write!(f, ", but not {paths}"))
     }
 }
 
 impl PathSelection {
     /// Returns `true` if a selected path can start at `from`.
     pub(super) fn starts_at(&self, scope: &NameScope, from: NodeIndex) -> bool {
-        let from = &scope.members[from];
-        self.admits(&from.name)
-            && (self.from.contains(from) || self.both_ways && self.to.contains(from))
+        let node = &scope.members[from];
+        let spares_all = |paths: &Self| {
+            scope
+                .peers(from)
+                .all(|to| paths.contains(scope, (from, to)))
+        };
+        self.admits(&node.name)
+            && (self.from.contains(node) || self.both_ways && self.to.contains(node))
+            && !self.spared.iter().any(spares_all)
+    }
+
+    /// Returns `true` if a selected path can start or end at `node`.
+    pub(super) fn touches(&self, scope: &NameScope, node: NodeIndex) -> bool {
+        let node = &scope.members[node];
+        self.admits(&node.name) && (self.from.contains(node) || self.to.contains(node))
+    }
+
+    /// Returns `false` if the two selections are confined to hosts without a common path.
+    pub(super) fn shares_hosts(&self, other: &Self) -> bool {
+        let hosts = self.among.as_ref().zip(other.among.as_ref());
+        hosts.is_none_or(|(own, theirs)| own.intersection(theirs).nth(1).is_some())
     }
 
     pub(super) fn admits(&self, node: &NodeName) -> bool {
@@ -305,7 +359,8 @@ impl PathSelection {
 
     pub(super) fn contains(&self, scope: &NameScope, path: NodePair) -> bool {
         let [forward, reverse] = self.directions(scope, path);
-        forward || self.both_ways && reverse
+        (forward || self.both_ways && reverse)
+            && !self.spared.iter().any(|paths| paths.contains(scope, path))
     }
 
     /// Like [`contains`](Self::contains), except for a path whose nodes are both on both sides.
@@ -314,19 +369,11 @@ impl PathSelection {
         forward != reverse && (forward || self.both_ways)
     }
 
-    /// Returns `true` if a reset of these paths removes a setting of `other`. That of all paths
-    /// from a node also removes the node's own settings for both directions, such as its profile.
-    pub(super) fn undoes(&self, other: &Self) -> bool {
-        let is_of_node = self.to.is_everyone() && other.both_ways && other.to.is_everyone();
-        let outgoing = Self {
-            both_ways: other.both_ways && !is_of_node,
-            ..other.clone()
-        };
-        self.covers(other) || self.covers(&outgoing)
-    }
-
     /// Returns `true` if these paths include those of `other` for any set of nodes.
     pub(super) fn covers(&self, other: &Self) -> bool {
+        if !self.spared.is_empty() {
+            return false;
+        }
         if let Some(among) = &self.among
             && !other
                 .among

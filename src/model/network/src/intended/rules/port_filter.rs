@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{NameScope, Rules, SettingEffect};
+use super::{NameScope, Rules};
 use crate::intended::resolved_rule::NodePair;
 use longhaul_core::units::Probability;
 use longhaul_shaping::{Impairment, PacketSelector, PathImpairments, Protocol, ProtocolPorts, Row};
@@ -194,12 +194,7 @@ impl Rules {
         self.lossy_cuts().map(ToString::to_string)
     }
 
-    /// Returns `true` if an agent that ignores filters would widen a rule.
-    pub(crate) fn has_port_filters(&self) -> bool {
-        self.lossy_cuts().any(|cut| !cut.ports.is_empty())
-            || self.settings.iter().any(|setting| {
-                let is_profile = matches!(setting.effect, SettingEffect::Profile(_));
-                !setting.except.is_empty() || is_profile && setting.service.is_some()
-            })
+    pub(crate) fn has_partitions(&self) -> bool {
+        self.lossy_cuts().next().is_some()
     }
 }

@@ -98,8 +98,9 @@ pub(super) fn expand(
 }
 
 impl Rules {
-    /// Returns rows in which the effects of the rules are part of the base, as if a file had them.
-    pub fn as_base(&self, scope: &NameScope, base: &[Row]) -> Vec<Row> {
+    /// Returns rows in which the effects of the rules are part of the base, as if a file had them,
+    /// and the definitions of that file.
+    pub fn as_base(&self, scope: &NameScope, base: &[Row]) -> (Vec<Row>, Self) {
         let mut rules = Self::default();
         for (node, member) in scope.members.iter().enumerate() {
             let mut settings = self.settings.iter().rev();
@@ -108,11 +109,6 @@ impl Rules {
                 .profiles
                 .extend(profile.map(|profile| (member.name.to_string(), profile)));
         }
-        let rows = self.rows(scope, base).into_iter().map(|row| Row {
-            applied: None,
-            rules: rules.stored(),
-            ..row
-        });
-        rows.collect()
+        (self.rows(scope, base), rules)
     }
 }

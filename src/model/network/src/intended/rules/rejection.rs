@@ -289,10 +289,6 @@ impl Rules {
             .collect()
     }
 
-    pub(super) fn rejects_on(&self, scope: &NameScope, node: NodeIndex) -> bool {
-        self.cuts.iter().any(|cut| cut.is_enforced_on(scope, node))
-    }
-
     pub(super) fn resolve_rejection(
         &self,
         rejection: &Rejection,
@@ -309,8 +305,7 @@ impl Rules {
             PathSelection {
                 from: RuleEndpoint::everyone(),
                 to: RuleEndpoint::everyone(),
-                both_ways: false,
-                among: None,
+                ..PathSelection::default()
             }
         } else {
             self.sides(&stated, scope, regions)?

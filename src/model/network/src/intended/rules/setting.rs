@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::change::until_suffix;
 use super::journal::Operation;
 use super::node_selection::PathSelection;
-use super::{Expiry, PortFilter, Rules, serialization};
+use super::tags::UNDECIDED;
+use super::{Expiry, PortFilter, Rules, rule_text};
 use crate::intended::rule_fields::Rule;
 use crate::intended::{AccessProfile, DelayChange, PathRule};
 use longhaul_core::units::Delay;
@@ -30,13 +31,11 @@ pub(super) struct PathSetting {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum SettingEffect {
-    /// Restores the base.
-    Reset,
     Delay(Delay),
     /// Adds this many nanoseconds to the delay.
     Shift(i64),
     /// Sets fields other than the delay.
-    Fields(#[serde(with = "serialization::as_text")] Box<PathRule>),
+    Fields(#[serde(with = "rule_text")] Box<PathRule>),
     /// Adds the access network of the nodes at the start of the paths.
     Profile(AccessProfile),
     /// Takes an access network out of the base. Only evaluation produces this.
@@ -45,6 +44,13 @@ pub(super) enum SettingEffect {
 }
 
 impl PathSetting {
+    pub(super) fn without_end(&self) -> Self {
+        Self {
+            until: None,
+            ..self.clone()
+        }
+    }
+
     pub(super) fn has_same_ports(&self, other: &Self) -> bool {
         self.service == other.service && self.except == other.except
     }
@@ -66,14 +72,20 @@ impl Rules {
         until: Option<Expiry>,
     ) {
         for service in ports.services(own) {
-            self.perform(Operation::Set(PathSetting {
+            let setting = PathSetting {
                 paths: paths.clone(),
                 service,
                 except: ports.except.clone(),
                 effect: effect.clone(),
                 until,
                 tag: None,
-            }));
+            };
+            // Changes of the delay add up, and a client takes back its own.
+            let is_timed = until.is_some_and(|end| end != UNDECIDED);
+            if is_timed && !matches!(effect, SettingEffect::Shift(_)) {
+                self.perform(Operation::Unset(setting.without_end()));
+            }
+            self.perform(Operation::Set(setting));
         }
     }
 }
@@ -95,7 +107,6 @@ impl fmt::Display for PathSetting {
 impl fmt::Display for SettingEffect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Reset => f.write_str("reset"),
             Self::Delay(delay) => write!(f, "delay {delay}"),
             Self::Shift(nanos) => {
                 let sign = if *nanos < 0 { '-' } else { '+' };
@@ -110,9 +121,6 @@ impl fmt::Display for SettingEffect {
 
 /// Splits a rule into its change of the delay and that of the other fields.
 pub(super) fn effects(rule: &PathRule) -> Vec<SettingEffect> {
-    if rule.puts_back() {
-        return vec![SettingEffect::Reset];
-    }
     let delay = rule.0.delay.map(|change| match change.value.0 {
         DelayChange::To(delay) => SettingEffect::Delay(delay),
         DelayChange::Plus(more) => SettingEffect::Shift(signed(more)),

@@ -1,9 +1,11 @@
 //! Checks rules against a model that keeps the state of every path.
 #![allow(clippy::unwrap_used)]
 
+mod clearing;
 mod links;
 mod model;
 mod servers;
+mod stepwise;
 
 use std::net::Ipv4Addr;
 
@@ -106,6 +108,18 @@ fn partition(a: &str, b: Option<&str>, one_way: bool) -> Partition {
     }
 }
 
+/// Returns the rules of node `own` after their way to its agent.
+fn received(rules: &Rules, scope: &NameScope, own: NodeIndex) -> NodeRules {
+    longhaul_core::json::from_value(serde_json::json!(rules.for_node(scope, own))).unwrap()
+}
+
+/// Returns the rows that the agents derive.
+fn derived_rows(rules: &Rules, scope: &NameScope, base: &[Row]) -> Vec<Row> {
+    let rows = base.iter().enumerate();
+    rows.map(|(own, base)| received(rules, scope, own).on(base).into_owned())
+        .collect()
+}
+
 fn record(rules: &mut Rules, change: &RuleChange) -> Result<Vec<NodePair>, RuleError> {
     let scope = scope(&ALL);
     rules.record(change, &scope, &Regions::default(), &base(&scope, 50))
@@ -127,17 +141,28 @@ fn long_seeded_sequences_stay_small_and_match_stepwise_edits() {
     let mut edited = base.clone();
     let steps: u32 = scaled(4_000);
     for step in 0..steps {
-        // The second half has no resets, which would shorten the list.
+        // The second half has no `--clear`, which would shorten the list.
         let fields = rng.pick(&fields[usize::from(step >= steps / 2)..]);
         let mut ends = rng.pick(&[["db", "cache"], ["db", "*"], ["*", "cache"]]);
         if fields.starts_with("up") || fields.starts_with("down") {
             ends[1] = "*";
         }
-        let rule = rule(ends, false, fields);
-        let expected = rule.on_rows(&scope.nodes, &edited, &none);
+        let rule = rule(
+            if fields.is_empty() { ["*"; 2] } else { ends },
+            false,
+            fields,
+        );
+        let expected = match fields {
+            "" => Some(base.clone()),
+            _ => stepwise::edited(&rule, &scope.nodes, &base, &edited),
+        };
         let recorded = rules.record(&RuleChange::Set(rule), &scope, &none, &base);
-        assert_eq!(recorded.is_ok(), expected.is_ok(), "step {step}: {fields}");
-        edited = expected.map_or(edited, |set| set.rows);
+        assert_eq!(
+            recorded.is_ok(),
+            expected.is_some(),
+            "step {step}: {fields}"
+        );
+        edited = expected.unwrap_or(edited);
         let rows = rules.rows(&scope, &base);
         for (from, to) in scope.paths() {
             let [actual, expected] = [&rows[from], &edited[from]]
@@ -185,16 +210,8 @@ fn partition_lets_only_protected_traffic_pass() {
         assert_eq!(row.paths[0].selectors, base.paths[0].selectors);
         assert!(row.paths[0].impairment.to_string().ends_with("loss 100%"));
     }
-    let cut = rules.row(&scope, 0, &base);
     record(&mut rules, &RuleChange::Heal(None)).unwrap();
-    let healed = rules.row(&scope, 0, &cut);
-    assert_eq!(
-        Row {
-            rules: None,
-            ..healed
-        },
-        base
-    );
+    assert_eq!(rules.row(&scope, 0, &base), base);
 }
 
 #[test]

@@ -26,7 +26,7 @@ impl ActiveFault {
 }
 
 impl Rules {
-    /// Returns the faults by which the base of `rows` differs from that of `original`. `outage` is
+    /// Returns the faults by which the base `rows` differ from the `original` ones. `outage` is
     /// the step at which the latest outage began.
     pub fn timeline_faults(
         &self,
@@ -35,14 +35,13 @@ impl Rules {
         rows: &[Row],
         outage: Option<usize>,
     ) -> Vec<ActiveFault> {
-        let current = self.rows(scope, rows);
+        let current = self.listing_rows(scope, rows);
         let mut faults = BTreeMap::new();
         for (from, to) in scope.paths() {
             let receiver = &scope.nodes[to];
-            let old = original[from].as_applied();
-            let new = rows[from].as_applied();
-            let has_new_downlink =
-                original[to].as_applied().downlink != rows[to].as_applied().downlink;
+            let old = &original[from];
+            let new = &rows[from];
+            let has_new_downlink = original[to].downlink != rows[to].downlink;
             let before = old.to_node(receiver);
             let after = new.to_node(receiver);
             if before == after && !has_new_downlink {

@@ -38,7 +38,7 @@ impl ShapedInterface {
         let installed = install(self.tc()?);
         if installed.is_err() {
             let last = self.applied.as_ref();
-            let previous = last.map(|last| self.central_line(&last.row, &last.mode));
+            let previous = last.map(|last| self.central_line(last.intent.row(), &last.mode));
             let previous = previous.transpose()?.flatten();
             self.tc()?.set_central_line(previous)?;
         }

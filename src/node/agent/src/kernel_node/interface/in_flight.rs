@@ -1,5 +1,6 @@
 //! Lets the packets in flight arrive, in time and in order, when the backend ends or is replaced.
 
+use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -34,7 +35,7 @@ impl ShapedInterface {
     /// any error.
     pub(in crate::kernel_node) fn start_drain(&mut self) -> Option<Drain> {
         let last = self.applied.as_ref()?;
-        let (backend, longest) = (last.mode.decision.backend, longest_delay(&last.row));
+        let (backend, longest) = (last.mode.decision.backend, longest_delay(last.intent.row()));
         let wait = match backend {
             Backend::Netem => MAX_NETEM_WAIT,
             Backend::Userspace if longest > MAX_AWAITED_DELAY || !self.holds_packets() => {
@@ -88,8 +89,8 @@ impl ShapedInterface {
         }) else {
             return Ok(());
         };
-        let fall = largest_fall(&last.row, row).as_duration();
-        let present = last.row.clone();
+        let fall = largest_fall(last.intent.row(), row).as_duration();
+        let present = Arc::clone(&last.intent);
         if fall.is_zero() || !self.holds_packets() {
             return Ok(());
         }

@@ -1,12 +1,14 @@
 //! Replays a timeline on one network interface.
 
+use std::sync::Arc;
+
 use super::{InstallMode, ShapedInterface};
+use crate::intent::NodeIntent;
 use crate::kernel_node::backend_selection::BackendDecision;
 use crate::kernel_node::error::NodeError;
 use crate::protocol::{ApplyOutcome, ReplayRequest, ReplayResumption, Request};
 use crate::replay::now_ns;
 use longhaul_core::log::OrLog;
-use longhaul_network::intended::NodeRules;
 use longhaul_shaping::timeline::RepeatCount;
 use longhaul_shaping::{Backend, Row, desired, diff};
 use longhaul_tc::{self as tc, TrafficControl};
@@ -45,7 +47,9 @@ impl ShapedInterface {
             return Ok(());
         }
         match &taken.before {
-            Some(Request::Apply { row, backend }) => self.apply(row, *backend).map(drop),
+            Some(Request::Apply { intent, backend }) => {
+                self.apply(&Arc::new(intent.clone()), *backend).map(drop)
+            }
             _ => self.prepare_device(&taken.order),
         }
     }
@@ -113,25 +117,28 @@ impl ShapedInterface {
         Ok(operations)
     }
 
-    /// Prepares to apply `row`, and returns the number of kernel writes that remain.
-    pub(in crate::kernel_node) fn prepare(&mut self, row: &Row) -> Result<usize, NodeError> {
+    /// Prepares to apply `intent`, and returns the number of kernel writes that remain.
+    pub(in crate::kernel_node) fn prepare(
+        &mut self,
+        intent: &Arc<NodeIntent>,
+    ) -> Result<usize, NodeError> {
         let abilities = self.abilities();
         let mode = self.replay_mode()?;
         let backend = mode.decision.backend;
-        let extended = self.extend(row, &mode);
+        let extended = self.extend(intent.row(), &mode);
         let prepared = tc::prepare(self.tc()?, &extended, backend, &abilities)?;
         let operations = prepared.operations();
-        self.prepared = Some((row.clone(), prepared));
+        self.prepared = Some((Arc::clone(intent), prepared));
         Ok(operations)
     }
 
-    /// Applies `rules` to the current step of a replay. Discards any prepared step.
+    /// Applies the rules of `intent` to the current step of a replay. Discards any prepared step.
     pub(in crate::kernel_node) fn overlay(
         &mut self,
-        rules: &NodeRules,
+        intent: &NodeIntent,
     ) -> Result<ApplyOutcome, NodeError> {
-        let step = self.applied.as_ref().map(|last| last.row.clone());
-        let operations = self.prepare(&rules.on(&step.unwrap_or_default()))?;
+        let step = self.applied.as_ref().map(|last| last.intent.base().clone());
+        let operations = self.prepare(&Arc::new(intent.at_step(step.unwrap_or_default())))?;
         self.switch()?;
         let BackendDecision {
             backend, reason, ..
@@ -141,18 +148,19 @@ impl ShapedInterface {
             reason,
             has_caveats: false,
             operations,
+            leak: None,
         })
     }
 
     /// Applies the prepared row, and returns the time at which the kernel acknowledged it.
     pub(in crate::kernel_node) fn switch(&mut self) -> Result<u64, NodeError> {
-        let (row, prepared) = self.prepared.take().ok_or(NodeError::NotPrepared)?;
+        let (intent, prepared) = self.prepared.take().ok_or(NodeError::NotPrepared)?;
         let mut done_ns = 0;
         let mode = self.replay_mode()?;
-        self.with_links(&row, &mode, |tc| {
+        self.with_links(intent.row(), &mode, |tc| {
             prepared.carry_out(tc, &mut || done_ns = now_ns())
         })?;
-        self.set_applied(row, mode);
+        self.set_applied(intent, mode);
         Ok(done_ns)
     }
 }

@@ -81,34 +81,16 @@ impl ConnectedTestbed {
             scope.nodes[*node].clone_from(current);
         }
 
-        let agents: Vec<(NodeIndex, &NodeStatus)> = statuses
+        let statuses = statuses
             .into_iter()
             .enumerate()
             .filter(|(node, _)| self.testbed.has_agent(*node))
-            .filter_map(|(node, status)| Some((node, status?)))
-            .collect();
-        let statuses = agents
-            .iter()
-            .map(|(node, status)| (*node, (*status).clone()));
-        match Observation::new(scope, statuses, Expiry::at(SystemTime::now())) {
-            Ok(observation) => observation
-                .differences(adapter_status.expects_delays)
-                .into_iter()
-                .map(|(node, drift)| (node, drift.into()))
-                .collect(),
-            Err(error) => agents
-                .iter()
-                .map(|(node, _)| {
-                    (
-                        *node,
-                        Difference::Drift {
-                            description: error.to_string(),
-                            has_remedy: false,
-                        },
-                    )
-                })
-                .collect(),
-        }
+            .filter_map(|(node, status)| Some((node, status?.clone())));
+        Observation::new(scope, statuses, Expiry::at(SystemTime::now()))
+            .differences(adapter_status.expects_delays)
+            .into_iter()
+            .map(|(node, drift)| (node, drift.into()))
+            .collect()
     }
 }
 

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use super::{ConnectedTestbed, NodeListing};
 use crate::membership::{self, has_network};
-use crate::ownership::{MatrixOwner, is_same_matrix};
 use crate::{ErrorKind, TestbedError};
-use longhaul_core::topology::NodeName;
-use longhaul_network::intended::Rules;
+use longhaul_agent::matrix_owner::MatrixOwner;
+use longhaul_core::topology::{Node, NodeName};
 use longhaul_shaping::Row;
 
 impl ConnectedTestbed {
@@ -35,10 +34,10 @@ impl ConnectedTestbed {
             else {
                 continue;
             };
-            let known = membership::Membership::read(status);
-            let old = known.map_or_default(|known| known.readdress(&status.row, self.nodes()));
-            if rows.is_some_and(|rows| is_same_matrix(old.as_applied(), &rows[node], self.nodes()))
-            {
+            let known = status.membership();
+            let old =
+                known.map_or_default(|known| known.readdress(status.intent.base(), self.nodes()));
+            if rows.is_some_and(|rows| is_same_matrix(&old, &rows[node], self.nodes())) {
                 unchanged_since =
                     unchanged_since.max(owner.has_source_of(&earlier).then_some(earlier.since));
             } else if let Some(conflict) = owner.conflict_with(&earlier, self.identity.option) {
@@ -70,10 +69,7 @@ impl ConnectedTestbed {
                 .is_ok_and(|status| match membership::owner(status) {
                     Some(earlier) => owner.has_source_of(&earlier),
                     // The agents that were taken over from 0.8.0 know only that a refresh keeps them.
-                    None => {
-                        has_network(status)
-                            && Rules::stored_in(&status.row).is_ok_and(|it| it.refresh.is_some())
-                    }
+                    None => has_network(status) && status.intent.rules().refresh.is_some(),
                 });
             own.extend(is_own.then_some(node));
         }
@@ -97,4 +93,23 @@ impl NodeListing {
         }
         owners
     }
+}
+
+/// Returns `true` if both rows impair the paths to `nodes` alike, and have no further paths.
+fn is_same_matrix(old: &Row, new: &Row, nodes: &[Node]) -> bool {
+    old.paths.len() == new.paths.len()
+        && old.downlink.as_ref().map(|it| &it.link) == new.downlink.as_ref().map(|it| &it.link)
+        && nodes
+            .iter()
+            .all(|node| describe(old, node) == describe(new, node))
+}
+
+/// Describes the path to `node` without its random streams, which depend on the order of the nodes.
+fn describe(row: &Row, node: &Node) -> (String, Vec<String>) {
+    let path = row.to_node(node);
+    let ports = path
+        .ports
+        .iter()
+        .map(|(service, own)| format!("{service} {own}"));
+    (path.all.to_string(), ports.collect::<Vec<_>>())
 }

@@ -4,11 +4,11 @@ use std::time::{Duration, SystemTime};
 
 use super::ConnectedTestbed;
 use crate::TestbedError;
-use crate::ownership::MatrixOwner;
 use crate::port::{UnresolvedDelays, this_command};
 use crate::real_delays::RealDelays;
 use crate::refresh::RefreshOutcome;
 use crate::transaction::{MatrixRefresh, RuleEditOutcome, refuse_replay};
+use longhaul_agent::matrix_owner::MatrixOwner;
 use longhaul_network::intended::{IntendedNetwork, NameScope, Rules};
 
 /// The token under which refreshes hold remote nodes together. The nodes' lock orders them.

@@ -5,23 +5,32 @@ use crate::TestbedError;
 use crate::membership::is_replaying;
 use crate::port::OperationReport;
 use crate::real_delays::RealDelays;
+use longhaul_agent::intent::NodeIntent;
 use longhaul_agent::protocol::{Request, Response};
 use longhaul_core::message::Message;
 use longhaul_core::sanitize::OneLine;
-use longhaul_network::intended::{ChangedSetting, NetworkChanges, NetworkState};
+use longhaul_network::intended::{ChangedSetting, NetworkChanges, NetworkState, Rules};
 use longhaul_shaping::Row;
 
 impl ConnectedTestbed {
     /// Returns what would change if the nodes got these `rows`, which ends a replay.
     pub fn changes_to(&mut self, rows: &[Row]) -> Result<NetworkChanges, TestbedError> {
+        let rows: Vec<_> = rows.iter().map(|row| Some([row; 2])).collect();
+        self.changes_to_network(&NetworkState::new(&self.scope(), &Rules::default(), &rows))
+    }
+
+    /// Like [`changes_to`](Self::changes_to), for a network that may have rules.
+    pub fn changes_to_network(
+        &mut self,
+        after: &NetworkState,
+    ) -> Result<NetworkChanges, TestbedError> {
         let statuses = self.testbed.statuses()?;
         let has_replay = statuses.iter().flatten().any(is_replaying);
-        let current: Vec<Row> = (statuses.into_iter())
-            .map(|status| status.map_or_default(|status| status.row))
+        let current: Vec<NodeIntent> = (statuses.into_iter())
+            .map(|status| status.map_or_default(|status| status.intent))
             .collect();
-        let scope = self.scope();
-        let [before, after] = [&current, rows].map(|rows| NetworkState::from_rows(&scope, rows));
-        let mut changes = NetworkChanges::between(&before, &after);
+        let before = NodeIntent::network(&self.scope(), &current);
+        let mut changes = NetworkChanges::between(&before, after);
         if has_replay {
             let replay = ChangedSetting::new("the running replay".to_owned());
             changes.removed.insert(0, replay);

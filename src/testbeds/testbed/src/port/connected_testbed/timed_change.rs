@@ -110,7 +110,7 @@ impl ConnectedTestbed {
         }
         let known = || statuses.iter().flatten();
         if known().any(has_delays) {
-            let rules = Rules::newest(known().map(|status| &status.row)).unwrap_or_default();
+            let rules = Rules::newest(known().map(|status| status.intent.rules()));
             return Ok(rules.is_standalone() && known().all(|status| status.replay.is_none()));
         }
         Ok(known().next().is_some() && !self.survey()?.expects_delays)

@@ -151,6 +151,16 @@ fn network() -> (NameScope, Vec<Row>) {
     )
 }
 
+fn state(rules: &Rules, scope: &NameScope, base: &[Row]) -> NetworkState {
+    let rows = rules.rows(scope, base);
+    let nodes: Vec<_> = base
+        .iter()
+        .zip(&rows)
+        .map(|(base, row)| Some([base, row]))
+        .collect();
+    NetworkState::new(scope, rules, &nodes)
+}
+
 #[test]
 fn seeded_sequences_change_only_what_they_name() {
     let (scope, base) = network();
@@ -158,7 +168,6 @@ fn seeded_sequences_change_only_what_they_name() {
     for seed in 0..scaled(30) {
         let mut rng = Rng(seed);
         let mut rules = Rules::default();
-        let mut rows = base.clone();
         let mut model = Model {
             links: [BASE; 5],
             failed_ends: [false; 4],
@@ -166,11 +175,11 @@ fn seeded_sequences_change_only_what_they_name() {
         for step in 0..60 {
             let (change, named) = model.draw(&mut rng);
             let context = format!("seed {seed}, step {step}, {named:?}");
-            let before = NetworkState::from_rows(&scope, &rows).without_rule_list();
+            let before = state(&rules, &scope, &base).without_rule_list();
             rules
-                .record(&change, &scope, &Regions::default(), &rows)
+                .record(&change, &scope, &Regions::default(), &base)
                 .expect(&context);
-            rows = rules.rows(&scope, &rows);
+            let rows = derived_rows(&rules, &scope, &base);
 
             for hop in &rows[0].topology.as_ref().unwrap().hops {
                 let index = LINKS
@@ -187,7 +196,7 @@ fn seeded_sequences_change_only_what_they_name() {
                 assert_eq!(hop.is_failed, model.is_down(index), "{context}");
             }
             let distances = model.distances();
-            let uncut = rules.without_partitions().rows(&scope, &rows);
+            let uncut = rules.without_partitions().rows(&scope, &base);
             for (from, to) in scope.paths() {
                 let path = uncut[from].to_node(&scope.nodes[to]).all;
                 let has_route = !path.route.as_ref().unwrap().hops.is_empty();
@@ -195,7 +204,7 @@ fn seeded_sequences_change_only_what_they_name() {
                 assert_eq!(has_route.then_some(path.delay), expected, "{context}");
             }
 
-            let after = NetworkState::from_rows(&scope, &rows).without_rule_list();
+            let after = state(&rules, &scope, &base).without_rule_list();
             let changes = NetworkChanges::between(&before, &after);
             for setting in [changes.removed, changes.replaced, changes.added].concat() {
                 let name = named.iter().find(|name| setting.what.starts_with(*name));
@@ -225,8 +234,8 @@ fn replacing_a_network_reports_what_it_loses() {
     rules
         .record(&set, &scope, &Regions::default(), &base)
         .unwrap();
-    let before = NetworkState::from_rows(&scope, &rules.rows(&scope, &base));
-    let plain = NetworkState::from_rows(&scope, &super::base(&scope, 20));
+    let before = state(&rules, &scope, &base);
+    let plain = state(&Rules::default(), &scope, &super::base(&scope, 20));
     let notes = NetworkChanges::between(&before, &plain).notes(false);
     let notes = longhaul_core::message::texts(notes).join("\n");
     for part in [

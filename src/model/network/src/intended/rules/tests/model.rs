@@ -7,6 +7,7 @@ use super::*;
 /// Profiles without loss, with their one-way delays in milliseconds.
 const PROFILES: [(&str, u64); 2] = [("lte", 35), ("3g", 150)];
 
+#[derive(PartialEq)]
 enum Effect {
     Fields(&'static str),
     /// Adds this delay for each of these members that is an end of the path.
@@ -17,8 +18,9 @@ struct Entry {
     paths: Vec<NodePair>,
     effect: Effect,
     until: Option<Expiry>,
-    /// The side that the entry names, if it is for all their paths in both directions.
-    owner: Option<&'static str>,
+    /// The sides as they were stated.
+    sides: [&'static str; 2],
+    both_ways: bool,
 }
 
 #[derive(Default)]
@@ -35,12 +37,10 @@ impl Model {
     /// Returns the delay of a path in milliseconds, and its loss.
     fn path(&self, ends: NodePair, base: u64) -> (u64, f64) {
         let in_base = [ends.0, ends.1].map(|end| if end == 0 { self.profile_in_base } else { 0 });
-        let initial = (base - in_base[0] - in_base[1], in_base, 0.0);
-        let (mut delay, mut profiles, mut loss) = initial;
+        let (mut delay, mut profiles, mut loss) = (base - in_base[0] - in_base[1], in_base, 0.0);
         for entry in &self.entries {
             match entry.effect {
                 _ if !entry.paths.contains(&ends) => {}
-                Effect::Fields("") => (delay, profiles, loss) = initial,
                 Effect::Fields("delay=7ms") => (delay, profiles) = (7, [0; 2]),
                 Effect::Fields("delay=+3ms") => delay += 3,
                 Effect::Fields(field) => loss = f64::from(field == "loss=50%") / 2.0,
@@ -56,6 +56,32 @@ impl Model {
             delay + profiles[0] + profiles[1],
             if is_cut { 1.0 } else { loss },
         )
+    }
+
+    /// Adds a `set`. One without fields removes the entries that it names.
+    /// Declines to shorten an entry, as the rules have forgotten those that it has replaced.
+    fn set(&mut self, new: Entry) -> Option<()> {
+        let [from, to] = new.sides;
+        let is_named = |old: &Entry| {
+            let [a, b] = old.sides;
+            includes(from, a) && includes(to, b)
+                || (new.both_ways || old.both_ways) && includes(from, b) && includes(to, a)
+        };
+        let is_shortened = |old: &Entry| {
+            (old.sides, old.both_ways, &old.effect) == (new.sides, new.both_ways, &new.effect)
+                && new
+                    .until
+                    .is_some_and(|end| old.until.is_none_or(|own| own > end))
+                && new.effect != Effect::Fields("delay=+3ms")
+        };
+        if new.effect == Effect::Fields("") {
+            self.entries.retain(|old| !is_named(old));
+        } else if self.entries.iter().any(is_shortened) {
+            return None;
+        } else {
+            self.entries.push(new);
+        }
+        Some(())
     }
 
     /// Makes a random change at the time `now`, and returns it.
@@ -90,10 +116,6 @@ impl Model {
             5 | 6 if a != b => {
                 let new = partition(a, (b != "*").then_some(b), !both_ways);
                 paths.retain(|&(x, y)| !(leads(x, y) && leads(y, x)));
-                // A partition may be prolonged, but not shortened.
-                if let Some((.., end)) = self.cuts.iter().find(|(known, ..)| known.is_same(&new)) {
-                    until = end.zip(until).map(|(end, until)| end.max(until));
-                }
                 self.cuts.retain(|(known, ..)| !known.is_same(&new));
                 self.cuts.push((new.clone(), paths, until));
                 RuleChange::Partition(new)
@@ -112,12 +134,13 @@ impl Model {
                 paths = all();
                 paths.retain(|(x, y)| in_a.contains(x) || in_a.contains(y));
                 let effect = Effect::Profile(more, in_a);
-                self.entries.push(Entry {
+                self.set(Entry {
                     paths,
                     effect,
                     until,
-                    owner: Some(a),
-                });
+                    sides: [a, "*"],
+                    both_ways: true,
+                })?;
                 RuleChange::Profile {
                     profile: name.parse().unwrap(),
                     nodes: a.split(',').map(str::to_owned).collect(),
@@ -127,17 +150,14 @@ impl Model {
             _ => {
                 let fields = rng.pick(&["", "delay=7ms", "delay=+3ms", "loss=0%", "loss=50%"]);
                 until = until.filter(|_| !fields.is_empty());
-                if fields.is_empty() && b == "*" {
-                    self.entries
-                        .retain(|entry| !entry.owner.is_some_and(|owner| includes(a, owner)));
-                }
-                let effect = Effect::Fields(fields);
-                self.entries.push(Entry {
+                let entry = Entry {
                     paths,
-                    effect,
+                    effect: Effect::Fields(fields),
                     until,
-                    owner: (both_ways && b == "*" && !fields.is_empty()).then_some(a),
-                });
+                    sides: [a, b],
+                    both_ways,
+                };
+                self.set(entry)?;
                 RuleChange::Set(rule([a, b], both_ways, fields))
             }
         };
@@ -153,7 +173,8 @@ impl Model {
 }
 
 fn includes(side: &str, other: &str) -> bool {
-    side == "*" || side == other
+    let [outer, inner] = [side, other].map(|name| SIDES.iter().find(|it| it.0 == name).unwrap().1);
+    inner.iter().all(|member| outer.contains(member))
 }
 
 fn rejection([servers, clients]: [&str; 2], now: u64) -> RuleChange {
@@ -171,10 +192,9 @@ fn rejection([servers, clients]: [&str; 2], now: u64) -> RuleChange {
     })
 }
 
-/// Returns `true` if the agent that gets `row` rejects the connections of `client`.
-fn rejects(row: &Row, client: &Node) -> bool {
-    let rules = NodeRules::read_any(row).unwrap();
-    rules.iter().flat_map(NodeRules::rejections).any(|rule| {
+/// Returns `true` if the agent that gets `rules` rejects the connections of `client`.
+fn rejects(rules: &NodeRules, client: &Node) -> bool {
+    rules.rejections().into_iter().any(|rule| {
         rule.clients
             .is_none_or(|clients| clients.contains(&client.prefixes()[0]))
     })
@@ -202,7 +222,7 @@ fn seeded_sequences_agree_with_model() {
             let base = base(&now, millis);
             let recorded = rules.record(&change, &now, &Regions::default(), &base);
             recorded.unwrap_or_else(|error| panic!("seed {seed}, step {step}: {error}"));
-            let rows = rules.rows(&now, &base);
+            let rows = derived_rows(&rules, &now, &base);
             for (from, to) in now.paths() {
                 let ends = (running[from], running[to]);
                 let (expected, loss) = model.path(ends, millis);
@@ -213,7 +233,7 @@ fn seeded_sequences_agree_with_model() {
                     "seed {seed}, step {step}, {ends:?}: {actual} instead of {expected}ms, {loss}, after {change:?}"
                 );
                 assert_eq!(
-                    rejects(&rows[from], &now.nodes[to]),
+                    rejects(&rules.for_node(&now, from), &now.nodes[to]),
                     model
                         .rejections
                         .values()
@@ -221,7 +241,6 @@ fn seeded_sequences_agree_with_model() {
                     "seed {seed}, step {step}, {ends:?}, after {change:?}"
                 );
             }
-            assert!(rows.is_empty() || Rules::newest(&rows).unwrap() == rules);
         }
     }
 }
@@ -276,7 +295,7 @@ fn seeded_changes_of_ports_agree_with_model() {
                     &base,
                 )
                 .unwrap();
-            let rows = rules.rows(&scope, &base);
+            let rows = derived_rows(&rules, &scope, &base);
             for (service, (millis, is_cut)) in services.into_iter().zip(&mut model) {
                 match action {
                     _ if mode != 0 && (service == named) != (mode == 1) => {}
@@ -293,11 +312,6 @@ fn seeded_changes_of_ports_agree_with_model() {
                     (!*is_cut).then_some(delay(*millis).delay),
                     "seed {seed}, step {step}, {service}"
                 );
-            }
-            assert_eq!(Rules::newest(&rows).unwrap(), rules);
-            if let Some(stored) = &rows[0].rules {
-                let in_older_version = serde_json::from_str::<Rules>(&stored.json);
-                assert_eq!(in_older_version.is_err(), rules.has_port_filters());
             }
         }
     }

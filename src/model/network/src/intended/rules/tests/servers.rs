@@ -76,8 +76,7 @@ fn seeded_changes_of_servers_agree_with_model() {
                 result => drop(result.unwrap()),
             }
 
-            let rows = rules.rows(&scope, &base);
-            assert_eq!(Rules::newest(&rows).unwrap(), rules);
+            let rows = derived_rows(&rules, &scope, &base);
             for (server, delay) in servers.into_iter().zip(delays) {
                 let has_cut = |hang| {
                     cuts.iter()

@@ -4,15 +4,12 @@ use std::fmt;
 use std::path::Path;
 use std::time::SystemTime;
 
-use nix::unistd::Uid;
+use nix::unistd::{Uid, gethostname};
 use serde::{Deserialize, Serialize};
 
-use crate::port::machine_name;
-use longhaul_agent::interface_lock::user_name;
+use crate::interface_lock::user_name;
 use longhaul_core::sanitize::OneLine;
-use longhaul_core::topology::Node;
 use longhaul_network::intended::Expiry;
-use longhaul_shaping::Row;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MatrixOwner {
@@ -70,6 +67,13 @@ impl MatrixOwner {
     }
 }
 
+pub fn machine_name() -> String {
+    gethostname().map_or_else(
+        |_| "?".to_owned(),
+        |name| name.to_string_lossy().into_owned(),
+    )
+}
+
 fn absolute(file: &str) -> String {
     std::path::absolute(file).map_or_else(|_| file.to_owned(), |path| path.display().to_string())
 }
@@ -89,25 +93,6 @@ impl fmt::Display for MatrixOwner {
         ))
         .fmt(f)
     }
-}
-
-/// Returns `true` if both rows impair the paths to `nodes` alike, and have no further paths.
-pub(crate) fn is_same_matrix(old: &Row, new: &Row, nodes: &[Node]) -> bool {
-    old.paths.len() == new.paths.len()
-        && old.downlink.as_ref().map(|it| &it.link) == new.downlink.as_ref().map(|it| &it.link)
-        && nodes
-            .iter()
-            .all(|node| describe(old, node) == describe(new, node))
-}
-
-/// Describes the path to `node` without its random streams, which depend on the order of the nodes.
-fn describe(row: &Row, node: &Node) -> (String, Vec<String>) {
-    let path = row.to_node(node);
-    let ports = path
-        .ports
-        .iter()
-        .map(|(service, own)| format!("{service} {own}"));
-    (path.all.to_string(), ports.collect::<Vec<_>>())
 }
 
 #[cfg(test)]
