@@ -27,6 +27,8 @@ mod recording;
 mod refresh;
 mod refresh_loop;
 mod released_files;
+#[path = "../support/released_program.rs"]
+mod released_program;
 mod replay;
 mod run;
 mod site;

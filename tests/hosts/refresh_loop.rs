@@ -4,12 +4,14 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use longhaul_core::random::fnv1a;
 
 use crate::fixture::in_own_namespaces;
-use crate::site::{Layout, Site, name};
+use crate::released_program::released;
+use crate::site::{Layout, Site, assert_line, name};
 use crate::traffic::CUT;
 
 const HOSTS: usize = 4;
@@ -50,6 +52,8 @@ struct Host {
     is_lost: bool,
     /// True if the host has rebooted, or changed its address, since the last run.
     has_changed: bool,
+    /// True if the host has been reinstalled since the last run.
+    lacks_agent: bool,
 }
 
 /// The resources that must not grow.
@@ -89,6 +93,7 @@ impl Loop {
             address: index + 1,
             is_lost: false,
             has_changed: false,
+            lacks_agent: false,
         };
         let this = Self {
             site,
@@ -101,7 +106,43 @@ impl Loop {
             incidents: BTreeMap::new(),
         };
         this.site.fixture.write("net.csv", &this.matrix_text());
+        for host in 0..HOSTS {
+            let script = format!("ip address add fd10::{}/64 dev eth1 nodad", host + 1);
+            this.site.shell_on(host, &script);
+        }
+        this.publish_names();
         this
+    }
+
+    /// Gives each host its name, and a second one such as `h1-v6` for its IPv6 address.
+    fn publish_names(&self) {
+        let mut names = String::new();
+        for (index, host) in self.hosts.iter().enumerate() {
+            let name = name(index);
+            writeln!(names, "10.10.1.{} {name}", host.address).unwrap();
+            writeln!(names, "fd10::{} {name}-v6", index + 1).unwrap();
+        }
+        fs::write("/run/hosts", names).unwrap();
+    }
+
+    /// Lets the `released` program keep the hosts and cut one path, before the operators upgrade.
+    fn begin_with(&mut self, released: &Path) {
+        let current = std::mem::replace(&mut self.site.program, released.into());
+        for index in 0..HOSTS {
+            let agent = self
+                .site
+                .fixture
+                .path(&format!("h{index}/bin/longhaul-agent"));
+            fs::remove_file(&agent).unwrap();
+            symlink(released, agent).unwrap();
+        }
+        self.site.run(CRON_LINE, 0);
+        assert_eq!(self.run_as_colleague("partition h1 h2 --for 2h"), Some(0));
+        self.cuts.push((0, 1));
+        self.site.program = current;
+
+        assert_line(&self.site.run(CRON_LINE, 0), &["upgraded the agent", "h4"]);
+        self.run_and_judge();
     }
 
     fn below(&mut self, limit: usize) -> usize {
@@ -133,9 +174,14 @@ impl Loop {
         text
     }
 
-    fn round(&mut self) {
+    fn round(&mut self, number: usize) {
         if self.below(12) == 0 {
             return self.run_with_half_a_file();
+        }
+        match number % 15 {
+            3 => self.apply_as_colleague(),
+            7 => self.run_with_invalid_file("edge.yaml", "hosts: [{name: h1"),
+            _ => {}
         }
 
         if self.below(2) == 0 {
@@ -197,11 +243,30 @@ impl Loop {
                 self.site.shell_on(HOSTS, "ip neighbour flush all");
             }
             Condition::ShutDown => {
+                if self
+                    .incidents
+                    .get("reboot")
+                    .is_none_or(|count| count % 4 == 0)
+                {
+                    self.reinstall(host);
+                }
                 self.site.fixture.boot(host);
                 self.hosts[host].has_changed = true;
                 self.count("reboot", &name(host));
             }
         }
+    }
+
+    fn reinstall(&mut self, host: usize) {
+        let agent = self
+            .site
+            .fixture
+            .path(&format!("h{host}/bin/longhaul-agent"));
+        let copies = self.site.fixture.path(&format!("h{host}/cache"));
+        let removals = [fs::remove_file(agent), fs::remove_dir_all(copies)];
+        assert!(removals.iter().any(Result::is_ok), "{removals:?}");
+        self.hosts[host].lacks_agent = true;
+        self.count("reinstalled host", &name(host));
     }
 
     fn readdress(&mut self, host: usize) {
@@ -219,9 +284,7 @@ impl Loop {
         self.hosts[host].address = new;
         self.hosts[host].has_changed = true;
 
-        let lines = self.hosts.iter().enumerate();
-        let lines = lines.map(|(index, it)| format!("10.10.1.{} {}\n", it.address, name(index)));
-        fs::write("/run/hosts", lines.collect::<String>()).unwrap();
+        self.publish_names();
         self.count("new address", &name(host));
     }
 
@@ -240,6 +303,20 @@ impl Loop {
         let (code, _) = self.site.try_run(&format!("{command} --hosts edge.yaml"));
         self.site.is_second_operator = false;
         code
+    }
+
+    fn apply_as_colleague(&mut self) {
+        self.site.write_matrix("trial.csv", HOSTS);
+        self.site.is_second_operator = true;
+        let printed = self
+            .site
+            .run("apply trial.csv --for 2h --hosts edge.yaml", 2);
+        self.site.is_second_operator = false;
+        if (0..HOSTS).all(|host| self.is_up(host)) {
+            assert_line(&printed, &["a refresh keeps", "net.csv"]);
+        }
+        self.count("second matrix", "");
+        self.judge_paths();
     }
 
     fn change_faults(&mut self) {
@@ -279,15 +356,20 @@ impl Loop {
         let text = self.matrix_text();
         // Without only its last line break, the file is complete.
         let length = self.below(text.len() - 2);
-        self.site.fixture.write("net.csv", &text[..length]);
         self.count("half a file", &length.to_string());
+        self.run_with_invalid_file("net.csv", &text[..length]);
+    }
+
+    fn run_with_invalid_file(&mut self, file: &str, invalid: &str) {
+        let valid = fs::read_to_string(self.site.fixture.path(file)).unwrap();
+        self.site.fixture.write(file, invalid);
 
         let printed = self.site.run(CRON_LINE, 1);
         let is_repeated = std::mem::replace(&mut self.has_input_error, true) && printed.is_empty();
-        assert!(printed.contains("net.csv") || is_repeated, "{printed}");
+        assert!(printed.contains(file) || is_repeated, "{printed}");
         assert_eq!(self.site.run(CRON_LINE, 1), "");
         self.judge_paths();
-        self.site.fixture.write("net.csv", &text);
+        self.site.fixture.write(file, &valid);
     }
 
     fn run_and_judge(&mut self) {
@@ -304,6 +386,20 @@ impl Loop {
             }
             host.is_lost = is_down;
             host.has_changed &= is_down;
+        }
+
+        let mut installed = Vec::new();
+        for (index, host) in self.hosts.iter_mut().enumerate() {
+            if !host.is_lost && std::mem::take(&mut host.lacks_agent) {
+                installed.push(name(index));
+            }
+        }
+        if !installed.is_empty() {
+            let version = env!("CARGO_PKG_VERSION");
+            expected.push(format!(
+                "note: installed the agent {version} on {}",
+                installed.join(", ")
+            ));
         }
 
         let is_any_lost = self.hosts.iter().any(|host| host.is_lost);
@@ -324,7 +420,7 @@ impl Loop {
             let expected = if is_cut { CUT } else { f64::from(*round_trip) };
             [
                 (pair.0, name(pair.1), expected),
-                (pair.1, name(pair.0), expected),
+                (pair.1, format!("{}-v6", name(pair.0)), expected),
             ]
         });
         self.site.assert_pings(paths);
@@ -385,21 +481,24 @@ fn own_memory_kib(pid: i32) -> u64 {
         .unwrap()
 }
 
-fn run_loop(seed: u64, rounds: usize) {
+fn run_loop(seed: u64, rounds: usize, released: Option<&Path>) {
     let mut job = Loop::new(seed);
+    if let Some(released) = released {
+        job.begin_with(released);
+    }
     // The first run already meets a dead host.
     job.site.fixture.go_offline(3);
     job.hosts[3].condition = Condition::Offline;
     job.run_and_judge();
 
-    (0..rounds / 3).for_each(|_| job.round());
+    (0..rounds / 3).for_each(|number| job.round(number));
     let early = job.settle();
-    (rounds / 3..rounds).for_each(|_| job.round());
+    (rounds / 3..rounds).for_each(|number| job.round(number));
     let late = job.settle();
 
     let figures = format!("{:?}\nearly: {early:?}\nlate: {late:?}", job.incidents);
     println!("{figures}");
-    assert_eq!(job.incidents.len(), 6, "an incident is missing: {figures}");
+    assert_eq!(job.incidents.len(), 8, "an incident is missing: {figures}");
     assert!(early.processes > 0 && early.files > 0, "{figures}");
     assert!(
         late.processes <= early.processes
@@ -413,10 +512,12 @@ fn run_loop(seed: u64, rounds: usize) {
 
 #[test]
 fn short_loop_keeps_the_matrix_and_the_faults() {
-    in_own_namespaces(|| run_loop(1, 30));
+    in_own_namespaces(|| run_loop(1, 30, None));
 }
 
 #[test]
 fn long_loop_keeps_the_matrix_and_the_faults() {
-    in_own_namespaces(|| run_loop(2, 300));
+    // The build may need the network, which the namespaces lack.
+    let released = released();
+    in_own_namespaces(|| run_loop(2, 300, Some(&released)));
 }

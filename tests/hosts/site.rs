@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 use std::fs::{self, File};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use longhaul_harness::{contract, programs, wait_until};
@@ -80,6 +81,8 @@ pub(crate) struct Site {
     pub(crate) fixture: Fixture,
     /// Selects the home and runtime folder of later commands.
     pub(crate) is_second_operator: bool,
+    /// The program that later commands run.
+    pub(crate) program: PathBuf,
     /// The node on which longhaul runs.
     pub(crate) operator: usize,
     layout: Layout,
@@ -96,6 +99,7 @@ impl Site {
         let mut site = Self {
             fixture: Fixture::with_separate_kernels(machines),
             is_second_operator: false,
+            program: env!("CARGO_BIN_EXE_longhaul").into(),
             operator: if layout == Layout::Member {
                 0
             } else {
@@ -251,7 +255,7 @@ impl Site {
         let ssh = format!("ssh -F {}", self.fixture.path("ssh_config").display());
         let mut command = self
             .fixture
-            .command_on(self.operator, env!("CARGO_BIN_EXE_longhaul"));
+            .command_on(self.operator, self.program.to_str().unwrap());
         command
             .current_dir(self.fixture.path(""))
             .env("LONGHAUL_SSH", ssh)

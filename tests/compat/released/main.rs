@@ -8,11 +8,13 @@ mod bridged_nodes;
 #[allow(dead_code)]
 #[path = "../../hosts/fixture.rs"]
 mod fixture;
+#[path = "../../support/released_program.rs"]
+mod released_program;
 
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use longhaul_harness::manual::assert_shown;
 use nix::sys::signal::{Signal, kill};
@@ -21,26 +23,9 @@ use serde_json::Value;
 
 use crate::bridged_nodes::v4;
 use crate::fixture::{Fixture, by_v4, in_own_namespaces};
-
-/// The commit of release 0.8.0.
-const RELEASE: &str = "4b5af88d368c";
+use crate::released_program::released;
 
 const CURRENT: &str = env!("CARGO_BIN_EXE_longhaul");
-
-/// Returns the released program, which is built on first use.
-fn released() -> PathBuf {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/released/build");
-    let output = Command::new(script)
-        .arg(RELEASE)
-        .stderr(Stdio::inherit())
-        .output()
-        .unwrap();
-    assert!(
-        output.status.success(),
-        "tests/compat/released/build says above what is missing"
-    );
-    Path::new(String::from_utf8(output.stdout).unwrap().trim()).join("longhaul")
-}
 
 /// Three hosts with two networks each, on which the released program is installed.
 struct Site {
