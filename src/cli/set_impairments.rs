@@ -216,12 +216,18 @@ fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     }
     let regions = args.regions(&testbed)?;
     let command = (!args.clear).then_some("set");
-    let (outcome, end) =
+    let (mut outcome, end) =
         args.duration
             .change(&args.target, &mut testbed, changes, &regions, command)?;
     let changes = outcome.changes(testbed.scope());
     let set_links = outcome.topologies().map_or_default(LinkOverride::between);
     note_missing_effects(args, &outcome);
+    outcome.leaks.extend(lasting_failure(args, &outcome));
+    let done = match (args.clear, outcome.has_other_overrides()) {
+        (false, _) => "set",
+        (true, true) => "undone",
+        (true, false) => "nothing to undo",
+    };
     if !args.clear {
         output::eprint(overridden_ports_note(
             &args.selectors.ports(&args.target)?,
@@ -273,7 +279,7 @@ fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     messages.extend(notes_on_paths(args, &paths, nodes));
     if paths.is_empty() && args.to.is_some() && !args.clear {
         messages.push(Message::result(pending_note(&mut testbed)));
-    } else if changes.is_empty() && leaks.is_empty() {
+    } else if changes.is_empty() && !args.clear && leaks.is_empty() {
         messages.push(Message::note(
             "this makes no difference to the network at present",
         ));
@@ -282,7 +288,6 @@ fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         messages.push(Message::result(format!("removed: {removed}")));
     }
     messages.push(Message::detail(writes(operations)));
-    let done = if args.clear { "undone" } else { "set" };
     if leaks.is_empty() {
         messages.extend(closing(format!("{done} on {testbed}"), end, &args.duration));
     }
@@ -302,6 +307,18 @@ fn pending_note(testbed: &mut ConnectedTestbed) -> &'static str {
     } else {
         "no matching path exists yet; the change takes effect when its nodes start"
     }
+}
+
+/// Describes the named link or node, if a rule keeps it down although it was to be restored.
+fn lasting_failure(args: &SetArgs, outcome: &RuleEditOutcome) -> Option<String> {
+    let name = match (&args.link, &args.from) {
+        _ if !args.clear && !args.repair => None,
+        (Some(link), _) => outcome.keeps_link_down(link).then_some(link),
+        (None, end) => end.as_ref().filter(|end| {
+            !outcome.has_other_overrides() && outcome.rules.failed_ends().any(|own| own == *end)
+        }),
+    };
+    name.map(|name| format!("`{name}` stays down; `longhaul status` lists the rule that fails it"))
 }
 
 /// Prints a note for each effect that the user may expect, but the change does not have.

@@ -128,9 +128,9 @@ fn heal_names_an_unnamed_host_that_may_hold_a_cut() {
 }
 
 #[test]
-fn clear_names_an_unnamed_host_that_holds_a_part_of_the_rule() {
+fn clear_names_a_host_that_holds_a_part_of_the_rule() {
     in_own_namespaces(|| {
-        let site = Site::new(Layout::Flat, 3);
+        let mut site = Site::new(Layout::Flat, 3);
         site.run("set h1 --rtt 100ms --hosts h1,h2,h3", 0);
         assert_line(
             &site.run("set h1 --clear --hosts h1,h2", 1),
@@ -138,6 +138,24 @@ fn clear_names_an_unnamed_host_that_holds_a_part_of_the_rule() {
         );
         site.run("set h1 --clear --hosts h1,h2,h3", 0);
         site.assert_triangle([0.0; 3]);
+
+        let refresh = "apply net.csv --for 10m --refresh --hosts h1,h2,h3";
+        site.run(refresh, 0);
+        site.run("set h1 h3 --rtt 200ms --hosts h1,h2,h3", 0);
+        site.fixture.go_offline(2);
+        for _ in 0..2 {
+            assert_line(&site.run("set --clear --hosts h1,h2,h3", 1), &["h3 may still"]);
+        }
+        site.fixture.come_online(2);
+        site.run("set --clear --hosts h1,h2,h3", 0);
+        site.assert_triangle([APPLIED_MS; 3]);
+
+        // The rule of a host that has left does not return with it.
+        site.run("set h1 h3 --rtt 200ms --hosts h1,h2,h3", 0);
+        site.run(&refresh.replace(",h3", ""), 0);
+        site.run("set --clear --hosts h1,h2", 0);
+        site.run(refresh, 0);
+        site.assert_triangle([APPLIED_MS; 3]);
     });
 }
 

@@ -281,10 +281,14 @@ fn host_that_joins_a_region_shares_its_fault() {
         site.run(refresh, 0);
         site.assert_triangle([CUT, CUT, 10.0]);
 
+        site.fixture.write("edge.yaml", &grown.replace("h2, region: us", "h2, region: eu"));
+        site.run(refresh, 0);
+        site.assert_triangle([10.0, CUT, CUT]);
+
         // The last `--for` wins.
         site.run("partition us --hosts edge.yaml --for 3s", 0);
         site.wait_for_round_trip(0, 2, 100.0);
-        site.wait_for_round_trip(0, 1, 100.0);
+        site.wait_for_round_trip(1, 2, 100.0);
         site.run("status --hosts edge.yaml", 0);
     });
 }

@@ -345,7 +345,8 @@ impl Loop {
                 self.cuts.clear();
             }
             _ => {
-                assert_eq!(self.run_as_colleague("set --clear"), Some(0));
+                let code = self.run_as_colleague("set --clear");
+                assert!(code == Some(0) || code == Some(1) && !is_complete);
                 self.settings.clear();
             }
         }

@@ -217,7 +217,7 @@ fn clear_removes_whole_rules_and_names_those_that_stay() {
     set("n1 n2 --rtt 9ms", 0);
     set("n2 n1 --clear", 0);
     assert_eq!(rules(), "[]");
-    set("n2 n1 --clear", 0);
+    assert!(set("n2 n1 --clear", 0).starts_with("nothing to undo"));
 
     set("n2 --rtt 200ms", 0);
     let wider = rules();

@@ -8,7 +8,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use crate::host_protocol::HostSettings;
-use longhaul_core::topology::{Node, NodeName};
+use longhaul_core::topology::Node;
 use longhaul_network::intended::{LookupNode, NameScope, NetworkState, NodeRules, Rules};
 use longhaul_shaping::{IncomingPath, Row};
 
@@ -208,7 +208,7 @@ impl NodeIntent {
     }
 
     /// Makes the rules refer to the same nodes by their new names. The row stays as it is.
-    pub fn rename(&mut self, names: &[(LookupNode, NodeName)]) {
+    pub fn rename(&mut self, names: &[(LookupNode, LookupNode)]) {
         self.row();
         self.rules.rename(names);
     }
@@ -218,6 +218,7 @@ impl NodeIntent {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use longhaul_core::topology::NodeName;
     use longhaul_core::units::Delay;
     use longhaul_network::intended::{Expiry, Partition, Regions, RuleChange};
     use longhaul_shaping::Impairment;

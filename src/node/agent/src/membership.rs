@@ -105,7 +105,7 @@ impl Membership {
     }
 
     /// Gives the members the names and regions that they have in `scope`, where this host is
-    /// `own`. Returns the old and new name of every member, if any differs.
+    /// `own`. Returns every member as it was and as it is, if any differs.
     ///
     /// A member that `has_same_login` as the node of its name is that node, as hosts may swap
     /// addresses. Any other is recognised by its address if that `is_stable`, and otherwise by its
@@ -117,7 +117,7 @@ impl Membership {
         is_stable: impl Fn(NodeIndex) -> bool,
         has_same_login: impl Fn(&Member, NodeIndex) -> bool,
         may_be_reused: bool,
-    ) -> Option<Vec<(LookupNode, NodeName)>> {
+    ) -> Option<Vec<(LookupNode, LookupNode)>> {
         let owners: BTreeMap<_, NodeIndex> = (0..scope.nodes.len())
             .filter(|node| *node != own && is_stable(*node))
             .flat_map(|node| {
@@ -170,12 +170,7 @@ impl Membership {
                 None => {}
             }
         }
-        let is_same = self
-            .members
-            .iter()
-            .map(Member::lookup)
-            .eq(before.iter().cloned());
-        let names = self.members.iter().map(|member| member.node.name.clone());
-        (!is_same).then(|| before.into_iter().zip(names).collect())
+        let now: Vec<LookupNode> = self.members.iter().map(Member::lookup).collect();
+        (now != before).then(|| before.into_iter().zip(now).collect())
     }
 }

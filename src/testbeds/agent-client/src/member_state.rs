@@ -216,7 +216,7 @@ impl HostTestbed {
         // A holder follows its hosts to new addresses.
         let are_labels = self.starter.inventory.is_name_list() && self.recovery.held.is_empty();
         // Engines give a container's address to the next one.
-        if let Some(names) = stored.translate(
+        if let Some(mut names) = stored.translate(
             &scope,
             node,
             |peer| !hosts[peer].reach.is_local(),
@@ -224,6 +224,12 @@ impl HostTestbed {
             are_labels,
         ) {
             member.settings.membership = Some(stored.clone());
+            // The labels of a list are no reason to move a fault.
+            if self.starter.inventory.is_name_list() {
+                for (_, now) in &mut names {
+                    now.region = None;
+                }
+            }
             status.intent.rename(&names);
         }
         if node < members.layout.hosts.len() && !member.settings.interfaces.is_empty() {

@@ -14,7 +14,7 @@ use longhaul_agent::membership::MemberRole;
 use longhaul_core::random::fnv1a;
 use longhaul_core::topology::{Node, NodeName};
 use longhaul_network::intended::{
-    Expiry, NameScope, RefreshStamp, Regions, RuleChange, RuleError, Rules,
+    Expiry, LookupNode, NameScope, RefreshStamp, Regions, RuleChange, RuleError, Rules,
 };
 use longhaul_shaping::{ProtocolPorts, Row};
 
@@ -24,7 +24,7 @@ pub(super) struct RecordedChange {
     pub(super) paths: BTreeSet<NodePair>,
     /// Set if the change heals a partition that none of the hosts has.
     pub(super) unknown: Option<RuleError>,
-    /// The members outside the command that act on a rule which `set --clear` has removed.
+    /// The unnamed or unreachable members that act on a rule which `set --clear` has removed.
     pub(super) uncleared: BTreeSet<NodeName>,
 }
 
@@ -52,6 +52,7 @@ pub(super) fn record(
     let mut paths = BTreeSet::new();
     let mut unknown = Vec::new();
     let mut uncleared = BTreeSet::new();
+    let is_clearing = change.cleared_ports().is_some();
     // The distinct copies so far, each with a host that has recorded the change in it.
     let mut recorded: Vec<(Rules, usize)> = Vec::new();
     for (index, host) in hosts.iter().enumerate() {
@@ -69,8 +70,9 @@ pub(super) fn record(
             Ok(Vec::new())
         } else {
             let before = rules.clone();
+            let wider = is_clearing.then(|| with_departed_hosts(named, host, &rules));
             rules
-                .record(change, named, regions, base)
+                .record(change, wider.as_ref().unwrap_or(named), regions, base)
                 .inspect(|_| recorded.push((before, index)))
         };
         match selected {
@@ -84,22 +86,50 @@ pub(super) fn record(
             Err(error) => return Err(mismatch(error)),
         }
 
-        if change.cleared_ports().is_some() {
-            let senders = rules.senders_of_removed(&copies[index], &scope);
-            let unnamed = senders.range(named.nodes.len()..);
-            let others = unnamed.map(|node| &scope.nodes[*node].name);
-            uncleared.extend(others.filter(|name| host.knows(name)).cloned());
+        if is_clearing {
+            let senders = rules.senders_of_removed(&copies[index], &scope).into_iter();
+            let is_missed = |name: &NodeName| {
+                let node = named.nodes.iter().position(|node| node.name == *name);
+                let may_return = |node| stored.absent.get(&node).is_some_and(|it| it.may_return);
+                node.map_or_else(|| host.knows(name), may_return)
+            };
+            let senders = senders.map(|node| scope.nodes[node].name.clone());
+            let missed = rules.note_uncleared(senders.filter(is_missed));
+            uncleared.extend(missed.into_iter().filter(is_missed));
         }
         rules.set_standalone(!has_network(&host.status));
         copies[index] = rules;
     }
 
+    paths.retain(|(from, to)| *from.max(to) < named.nodes.len());
     let is_unknown = unknown.len() == hosts.len();
     Ok(RecordedChange {
         paths,
         unknown: unknown.pop().filter(|_| is_unknown),
         uncleared,
     })
+}
+
+/// Adds the hosts of `rules` that have left the testbed. No command could remove their rules
+/// otherwise.
+fn with_departed_hosts(named: &NameScope, host: &ObservedNode, rules: &Rules) -> NameScope {
+    let mut scope = named.clone();
+    for name in rules.hosts_of_settings() {
+        if !host.knows(name) && named.nodes.iter().all(|node| node.name != *name) {
+            scope.nodes.push(Node {
+                name: name.clone(),
+                ipv4: None,
+                ipv6: None,
+                networks: Vec::new(),
+            });
+            scope.members.push(LookupNode {
+                name: name.clone(),
+                service: None,
+                region: None,
+            });
+        }
+    }
+    scope
 }
 
 /// Extends the rules of each host to the nodes that a refresh adds to its network.

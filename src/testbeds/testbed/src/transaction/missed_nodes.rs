@@ -70,7 +70,7 @@ pub(super) fn describe_uncleared(
 ) -> Option<String> {
     (!names.is_empty()).then(|| {
         format!(
-            "{} may still hold a part of a removed rule; repeat this command with them in the list",
+            "{} may still hold a part of a removed rule; repeat this command when they are in the list and reachable",
             list(names, statuses)
         )
     })

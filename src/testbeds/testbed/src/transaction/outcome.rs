@@ -11,7 +11,7 @@ use longhaul_core::units::Span;
 use longhaul_network::intended::{
     NameScope, NetworkChanges, PathOverride, Regions, RuleChange, Rules,
 };
-use longhaul_shaping::Topology;
+use longhaul_shaping::{Row, Topology};
 
 #[derive(Debug, Default)]
 pub struct RuleEditOutcome {
@@ -66,6 +66,22 @@ impl RuleEditOutcome {
         NetworkChanges::between(&before, &after)
     }
 
+    /// Returns `true` if the change has added or removed a `set` rule.
+    pub fn has_other_overrides(&self) -> bool {
+        let earlier = Rules::newest(self.intents.iter().map(|(before, _)| before.rules()));
+        earlier.overrides() != self.rules.overrides()
+    }
+
+    /// Returns `true` if rules keep a link down that is up in the base.
+    pub fn keeps_link_down(&self, link: &str) -> bool {
+        let is_down = |row: &Row| {
+            let mut hops = row.topology.iter().flat_map(|topology| &topology.hops);
+            hops.any(|hop| hop.link == link && hop.is_failed)
+        };
+        let first = self.intents.first();
+        first.is_some_and(|(_, now)| is_down(now.row()) && !is_down(now.base()))
+    }
+
     /// Names the wider rules that a `set --clear` leaves on its `paths`. They are leaks if it has
     /// removed no other rule.
     pub(super) fn report_kept_rules(&mut self, edit: &RuleEdit<'_>, paths: &BTreeSet<NodePair>) {
@@ -73,8 +89,7 @@ impl RuleEditOutcome {
             return;
         };
         let kept = self.rules.overrides_on(paths, &ports, &edit.scope);
-        let earlier = Rules::newest(self.intents.iter().map(|(before, _)| before.rules()));
-        if earlier.overrides() == self.rules.overrides() {
+        if !self.has_other_overrides() {
             let leaks = kept.iter();
             self.leaks
                 .extend(leaks.map(|rule| format!("this names no whole rule; {rule}")));

@@ -8,7 +8,7 @@ use super::journal::Operation;
 use super::node_selection::{PathSelection, RuleEndpoint};
 use super::{NameScope, NodePair, PathSetting, PortFilter, Rules};
 use longhaul_core::sanitize::OneLine;
-use longhaul_core::topology::NodeIndex;
+use longhaul_core::topology::{NodeIndex, NodeName};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Clearing {
@@ -42,6 +42,7 @@ impl Clearing {
     fn names_ports(&self, setting: &PathSetting) -> bool {
         let PortFilter { only, except, .. } = &self.ports;
         match setting.service {
+            Some(_) if only.is_empty() => except.is_empty(),
             Some(service) => self.ports.selects(service),
             None => only.is_empty() && except.iter().all(|own| setting.except.contains(own)),
         }
@@ -94,6 +95,12 @@ impl Rules {
         (0..scope.nodes.len()).filter(is_sender).collect()
     }
 
+    /// Returns the hosts to which `set` rules are confined.
+    pub fn hosts_of_settings(&self) -> BTreeSet<&NodeName> {
+        let lists = self.settings.iter().filter_map(|it| it.paths.among.as_ref());
+        lists.flatten().collect()
+    }
+
     /// Describes the `set` rules that change `ports` on any of the `paths`, each with the command
     /// that removes it.
     pub fn overrides_on(
@@ -108,8 +115,9 @@ impl Rules {
         });
         let descriptions = settings.map(|setting| {
             let PathSelection { from, to, .. } = &setting.paths;
-            let text =
-                format!("the rule `{setting}` stays until `longhaul set '{from}' '{to}' --clear`");
+            let only = setting.service.map_or_default(|own| format!(" --only {own}"));
+            let command = format!("longhaul set '{from}' '{to}'{only} --clear");
+            let text = format!("the rule `{setting}` stays until `{command}`");
             OneLine(text).to_string()
         });
         descriptions.collect()

@@ -16,8 +16,9 @@ impl Rules {
         self.is_standalone = is_standalone;
     }
 
-    /// Makes the rules refer to the same nodes by their new names.
-    pub fn rename(&mut self, nodes: &[(LookupNode, NodeName)]) {
+    /// Makes the rules refer to the same nodes by their new names, and follow a node to its new
+    /// region. `nodes` has each as it was, and as it is.
+    pub fn rename(&mut self, nodes: &[(LookupNode, LookupNode)]) {
         let find = |name: &str| new_name(name, nodes);
         let renamed = |name: &NodeName| find(name.as_str()).unwrap_or(name).clone();
         let renamed_text = |name: &str| find(name).map_or(name, NodeName::as_str).to_owned();
@@ -150,17 +151,22 @@ impl Rules {
     }
 }
 
-fn new_name<'a>(name: &str, nodes: &'a [(LookupNode, NodeName)]) -> Option<&'a NodeName> {
+fn new_name<'a>(name: &str, nodes: &'a [(LookupNode, LookupNode)]) -> Option<&'a NodeName> {
     let found = nodes.iter().find(|(old, _)| old.name.as_str() == name);
-    found.map(|(_, new)| new)
+    found.map(|(_, new)| &new.name)
 }
 
-fn rename_paths(paths: &mut PathSelection, nodes: &[(LookupNode, NodeName)]) {
+fn rename_paths(paths: &mut PathSelection, nodes: &[(LookupNode, LookupNode)]) {
+    let (before, now): (Vec<_>, Vec<_>) = nodes.iter().cloned().unzip();
+    let earlier_ends = paths.ends(&before);
     paths.from.rename(nodes);
     paths.to.rename(nodes);
+    let ends = paths.ends(&now);
     if let Some(among) = &mut paths.among {
+        let has_all = earlier_ends.is_subset(among);
         let renamed = |name: &NodeName| new_name(name.as_str(), nodes).unwrap_or(name).clone();
         *among = among.iter().map(renamed).collect();
+        among.extend(ends.into_iter().filter(|_| has_all));
     }
     for spared in &mut paths.spared {
         rename_paths(spared, nodes);

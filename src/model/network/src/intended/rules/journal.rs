@@ -23,6 +23,9 @@ pub(super) struct Journal {
     entries: Vec<Entry>,
     /// The peers that were away when a partition of theirs was healed.
     unhealed: BTreeSet<NodeName>,
+    /// The same for their `set` rules.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    uncleared: BTreeSet<NodeName>,
     /// Set while a peer that the last change did not reach may have earlier changes for the holder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     checkpoint: Option<Checkpoint>,
@@ -82,6 +85,7 @@ impl Journal {
             last_change: 0,
             entries: Vec::new(),
             unhealed: BTreeSet::new(),
+            uncleared: BTreeSet::new(),
             checkpoint: None,
             kept_until: None,
             awaited: BTreeSet::new(),
@@ -91,6 +95,7 @@ impl Journal {
     pub(super) fn rename(&mut self, renamed: impl Fn(&NodeName) -> NodeName) {
         self.holder = renamed(&self.holder);
         self.unhealed = self.unhealed.iter().map(&renamed).collect();
+        self.uncleared = self.uncleared.iter().map(&renamed).collect();
         self.awaited = self.awaited.iter().map(&renamed).collect();
         for entry in &mut self.entries {
             entry.recipients = entry.recipients.iter().map(&renamed).collect();
@@ -152,7 +157,7 @@ impl Operation {
             }
             (Self::Clear(new), Self::Set(old) | Self::Unset(old)) => new.names(old),
             (Self::Clear(new), Self::Clear(old)) => new == old,
-            (Self::Unset(new), Self::Set(old) | Self::Unset(old)) => *new == old.without_end(),
+            (Self::Unset(new), Self::Set(old) | Self::Unset(old)) => new.is_same(old),
             (Self::Lift(new), Self::Cut(old) | Self::Lift(old)) => new.is_same(old),
             (Self::Heal(None), Self::Heal(_) | Self::Cut(_) | Self::Lift(_) | Self::Undo(_))
             | (Self::Links(_), Self::Links(_)) => true,
@@ -192,11 +197,16 @@ impl Rules {
         };
         let checkpoint = (!are_all_present).then(|| self.next_checkpoint(holder, present, number));
         let settled = checkpoint.as_ref().map_or(u64::MAX, |saved| saved.change);
-        let (mut entries, mut unhealed, awaited) = self
-            .journal
-            .take()
-            .map_or_default(|journal| (journal.entries, journal.unhealed, journal.awaited));
-        unhealed.retain(|name| !present.contains_key(name));
+        let Journal {
+            mut entries,
+            mut unhealed,
+            mut uncleared,
+            awaited,
+            ..
+        } = self.journal.take().unwrap_or_else(|| Journal::new(holder.clone()));
+        for peers in [&mut unhealed, &mut uncleared] {
+            peers.retain(|name| !present.contains_key(name));
+        }
         for entry in entries.iter_mut().rev().skip(RECENT_ENTRIES) {
             let change = entry.id.0;
             if change <= settled {
@@ -212,6 +222,7 @@ impl Rules {
             holder: holder.clone(),
             last_change: number,
             unhealed,
+            uncleared,
             entries,
             checkpoint,
             kept_until,
@@ -229,6 +240,7 @@ impl Rules {
             .get_or_insert_with(|| Journal::new(holder.clone()));
         journal.holder.clone_from(holder);
         journal.unhealed.remove(holder);
+        journal.uncleared.remove(holder);
         journal.awaited.clone_from(awaited);
     }
 
@@ -325,6 +337,14 @@ impl Rules {
         journal.unhealed.clone()
     }
 
+    /// Like [`note_unhealed`](Self::note_unhealed), for `set --clear`.
+    pub fn note_uncleared(&mut self, peers: impl Iterator<Item = NodeName>) -> BTreeSet<NodeName> {
+        self.journal.as_mut().map_or_default(|journal| {
+            journal.uncleared.extend(peers);
+            journal.uncleared.clone()
+        })
+    }
+
     /// Returns `true` if every change has the same effect on both copies.
     pub fn is_alike(&self, other: &Self) -> bool {
         self.settings == other.settings
@@ -369,7 +389,7 @@ impl Rules {
     fn replay(&mut self, operation: Operation) {
         match operation {
             Operation::Set(setting) => compaction::push(&mut self.settings, setting),
-            Operation::Unset(unset) => self.settings.retain(|old| old.without_end() != unset),
+            Operation::Unset(unset) => self.settings.retain(|old| !unset.is_same(old)),
             Operation::Clear(clearing) => self.settings.retain(|old| !clearing.names(old)),
             Operation::Lift(cut) => self.cuts.retain(|known| !known.is_same(&cut)),
             Operation::Cut(cut) => {

@@ -74,11 +74,20 @@ impl LinkRules {
         let mut fields = rule.clone();
         fields.0.state = None;
         if !fields.puts_back() {
+            // The last end of an equal rule wins, but changes of the delay add up.
+            if !is_relative(&fields) {
+                self.changes.retain(|LinkSetting(old)| *old != fields);
+                self.temporary.retain(|(LinkSetting(old), _)| *old != fields);
+            }
             self.temporary.push((LinkSetting(fields), until));
         }
         if let Some(state) = rule.state() {
             let named = rule.checked_links(base).map_err(|(_, problem)| problem)?;
             let hops = base.hops.iter().filter(|hop| named.contains(hop));
+            self.failures.record(&named, LinkState::Up);
+            for hop in hops.clone() {
+                self.update_state(hop, false);
+            }
             for link in hops.map(|hop| &hop.link).collect::<BTreeSet<_>>() {
                 let rule = PathRule::everywhere().for_link(link, None, Some(state));
                 self.temporary.push((LinkSetting(rule), until));
@@ -222,20 +231,22 @@ fn hides(upper: &PathRule, lower: &PathRule) -> bool {
     upper.link() == lower.link() && fields.any(|field| lower.0.fields().any(|other| other == field))
 }
 
+fn is_relative(rule: &PathRule) -> bool {
+    (rule.0.delay).is_some_and(|delay| !matches!(delay.value.0, DelayChange::To(_)))
+}
+
 /// Returns `true` if `old` has no effect once `new` follows it.
 fn replaces(new: &PathRule, old: &PathRule) -> bool {
     let covers = new.link() == old.link()
         && new
             .link_start()
             .is_none_or(|start| old.link_start() == Some(start));
-    let is_relative =
-        (new.0.delay).is_some_and(|delay| !matches!(delay.value.0, DelayChange::To(_)));
     let has_same_fields = old.0.fields().eq(new.0.fields())
         && old.state().is_none()
         && switches(&old.0) == switches(&new.0);
     // Either direction names a rule for both.
     let is_named = new.link() == old.link() && old.link_start().is_none() && old.state().is_none();
-    (covers || is_named) && new.puts_back() || covers && has_same_fields && !is_relative
+    (covers || is_named) && new.puts_back() || covers && has_same_fields && !is_relative(new)
 }
 
 /// Returns the routes from node `from` of `scope` to each of its nodes. A node that `topology` does

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{NameScope, NodeRejection, PortFilter, Rules};
 use crate::intended::LookupNode;
-use longhaul_core::topology::{Node, NodeIndex, NodeName};
+use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_shaping::Row;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -181,15 +181,15 @@ impl NodeRules {
     }
 
     /// Makes the rules refer to the same nodes by their new names.
-    pub fn rename(&mut self, names: &[(LookupNode, NodeName)]) {
+    pub fn rename(&mut self, names: &[(LookupNode, LookupNode)]) {
         self.list.rename(names);
         let Some(Members { scope, .. }) = &mut self.members else {
             return;
         };
         for (node, member) in scope.nodes.iter_mut().zip(&mut scope.members) {
             if let Some((_, new)) = names.iter().find(|(old, _)| old.name == node.name) {
-                node.name.clone_from(new);
-                member.name.clone_from(new);
+                node.name.clone_from(&new.name);
+                member.name.clone_from(&new.name);
             }
         }
     }

@@ -246,13 +246,19 @@ impl RuleEndpoint {
         }
     }
 
-    /// Selects the same nodes by their new names.
-    pub(super) fn rename(&mut self, nodes: &[(LookupNode, NodeName)]) {
-        if !self.is_everyone() {
-            let selected = nodes.iter().filter(|(old, _)| self.contains(old));
-            self.names = selected.map(|(_, new)| new.to_string()).collect();
-            self.regions.clear();
+    /// Selects the same nodes by their new names. A region that still has nodes stays one.
+    pub(super) fn rename(&mut self, nodes: &[(LookupNode, LookupNode)]) {
+        if self.is_everyone() {
+            return;
         }
+        let has_nodes = |region: &String| {
+            let region = Self::region(region);
+            nodes.iter().any(|(_, new)| region.contains(new))
+        };
+        let kept = self.regions.extract_if(.., has_nodes).collect();
+        let selected = nodes.iter().filter(|(old, _)| self.contains(old));
+        self.names = selected.map(|(_, new)| new.name.to_string()).collect();
+        self.regions = kept;
     }
 
     pub(super) fn is_everyone(&self) -> bool {

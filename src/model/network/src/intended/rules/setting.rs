@@ -44,11 +44,17 @@ pub(super) enum SettingEffect {
 }
 
 impl PathSetting {
-    pub(super) fn without_end(&self) -> Self {
-        Self {
-            until: None,
-            ..self.clone()
-        }
+    /// Returns `true` if the two differ at most in their ends.
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        let is_symmetric = self.paths.both_ways && !matches!(self.effect, SettingEffect::Profile(_));
+        let swapped = PathSelection {
+            from: other.paths.to.clone(),
+            to: other.paths.from.clone(),
+            ..other.paths.clone()
+        };
+        (self.paths == other.paths || is_symmetric && self.paths == swapped)
+            && self.has_same_ports(other)
+            && (&self.effect, self.tag) == (&other.effect, other.tag)
     }
 
     pub(super) fn has_same_ports(&self, other: &Self) -> bool {
@@ -83,7 +89,7 @@ impl Rules {
             // Changes of the delay add up, and a client takes back its own.
             let is_timed = until.is_some_and(|end| end != UNDECIDED);
             if is_timed && !matches!(effect, SettingEffect::Shift(_)) {
-                self.perform(Operation::Unset(setting.without_end()));
+                self.perform(Operation::Unset(setting.clone()));
             }
             self.perform(Operation::Set(setting));
         }

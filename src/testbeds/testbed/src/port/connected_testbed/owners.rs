@@ -26,6 +26,7 @@ impl ConnectedTestbed {
 
         let mut replaced = None;
         let mut unchanged_since = None;
+        let mut job = None;
         for (node, status) in self.testbed.statuses()?.iter().enumerate() {
             let Some((status, earlier)) = status
                 .as_ref()
@@ -38,6 +39,11 @@ impl ConnectedTestbed {
             let old =
                 known.map_or_default(|known| known.readdress(status.intent.base(), self.nodes()));
             if rows.is_some_and(|rows| is_same_matrix(&old, &rows[node], self.nodes())) {
+                // Otherwise an equal matrix would open the way for any other.
+                let is_moved_job = owner.is_refreshed && owner.has_same_operator(&earlier);
+                if earlier.is_refreshed && !is_moved_job && !owner.has_source_of(&earlier) {
+                    job = Some(earlier.clone());
+                }
                 unchanged_since =
                     unchanged_since.max(owner.has_source_of(&earlier).then_some(earlier.since));
             } else if let Some(conflict) = owner.conflict_with(&earlier, self.identity.option) {
@@ -54,7 +60,7 @@ impl ConnectedTestbed {
             owner.since = since;
         }
         if let Some(sessions) = self.testbed.sessions() {
-            sessions.set_owner(owner);
+            sessions.set_owner(job.unwrap_or(owner));
         }
         Ok(replaced)
     }

@@ -46,7 +46,7 @@ fn clear_removes_only_whole_rules() {
         ("db cache only=tcp:80", "* * only=tcp:80", true),
         ("db cache only=tcp:80", "db cache only=tcp", true),
         ("db cache only=tcp:80", "db cache only=tcp:81", false),
-        ("db cache only=tcp:80", "db cache except=tcp:80", false),
+        ("db cache only=tcp:80", "db cache except=tcp:22", false),
         ("db cache only=tcp", "db cache only=tcp:80", false),
         ("db cache", "db cache only=tcp:80", false),
         ("db cache except=tcp:22", "db cache except=tcp:22", true),
@@ -74,6 +74,9 @@ fn last_end_of_an_equal_rule_wins() {
         rules.expire(Expiry(2_000), None);
         assert!(rules.is_empty(), "{first}");
     }
+
+    let swapped = ["db cache both delay=7ms", "cache db both delay=7ms until=2000"];
+    assert_eq!(after(&swapped).settings.len(), 1);
 
     let mut rules = after(&["db cache delay=9ms", "db cache delay=7ms until=2000"]);
     rules.expire(Expiry(2_000), None);
@@ -127,6 +130,30 @@ fn fault_on_a_region_of_a_file_covers_its_new_nodes() {
     rules.adopt_file(&file([true, true, false, false, false]), None);
     let cut = rules.cut_paths(&scope);
     assert!(cut.contains(&(1, 2)) && !cut.contains(&(0, 1)), "{cut:?}");
+}
+
+#[test]
+fn fault_on_a_region_follows_a_host_that_moves() {
+    let before = scope(&ALL);
+    let mut rules = Rules::default();
+    rules.begin_change(&before.members[0].name, &before, &BTreeMap::new(), true, 1);
+    record(&mut rules, &RuleChange::Partition(partition("eu", Some("us"), false))).unwrap();
+    let cut = rules.cut_paths(&before);
+
+    let renamed = |regions: [Option<&str>; 5]| {
+        let mut now = before.clone();
+        for (member, region) in now.members.iter_mut().zip(regions) {
+            member.region = region.map(str::to_owned);
+        }
+        let mut rules = rules.clone();
+        rules.rename(&Vec::from_iter(before.members.iter().cloned().zip(now.members.clone())));
+        rules.cut_paths(&now)
+    };
+    let moved = renamed(["eu", "us", "us", "us", "eu"].map(Some));
+    assert!([(0, 1), (4, 2)].iter().all(|path| moved.contains(path)) && !moved.contains(&(1, 2)));
+    // A command without these regions means the same hosts.
+    assert_eq!(renamed([None; 5]), cut);
+    assert_eq!(renamed(["eu", "eu", "usa", "usa", "ap"].map(Some)), cut);
 }
 
 #[test]

@@ -151,6 +151,33 @@ fn network() -> (NameScope, Vec<Row>) {
     )
 }
 
+#[test]
+fn last_end_of_an_equal_rule_wins() {
+    let (scope, base) = network();
+    let on_link = |fields, state| rule(["*"; 2], false, fields).for_link("ab", None, state);
+    let failed = Some(LinkState::Failed);
+    for rule in [
+        on_link("delay=60ms", None),
+        on_link("", failed),
+        PathRule::for_ends("a", LinkState::Failed),
+    ] {
+        for first in [None, Some(Expiry(9_000))] {
+            let mut rules = Rules::default();
+            for until in [first, Some(Expiry(2_000))] {
+                let change = RuleChange::Several {
+                    changes: vec![RuleChange::Set(rule.clone())],
+                    until,
+                    is_standalone: false,
+                };
+                rules.record(&change, &scope, &Regions::default(), &base).unwrap();
+                assert_ne!(rules.rows(&scope, &base), base);
+            }
+            rules.expire(Expiry(2_000), None);
+            assert!(rules.overrides().is_empty(), "{rule}, {first:?}");
+        }
+    }
+}
+
 fn state(rules: &Rules, scope: &NameScope, base: &[Row]) -> NetworkState {
     let rows = rules.rows(scope, base);
     let nodes: Vec<_> = base
