@@ -246,7 +246,7 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
         .name
         .clone()
         .unwrap_or_else(longhaul_netns::lab_lookup::wrapper_name);
-    let (mut lab, reach) = wrap::start_lab(&name)?;
+    let (mut lab, reach) = wrap::start_lab(&name, &rows)?;
     let config = WrapConfig {
         has_outside: reach.has_outside(),
         selection,

@@ -55,6 +55,37 @@ fn nodes_get_every_available_algorithm_and_the_buffers() {
 }
 
 #[test]
+fn buffers_fill_the_longest_fast_path_unless_they_are_set() {
+    const SHOW: &str = "cd /proc/sys/net/ipv4; cut -f3 tcp_wmem tcp_rmem tcp_no_metrics_save";
+    skip_without_namespaces!();
+    let user = User::all().pop().unwrap();
+    let seen = |start: &str| {
+        let words: Vec<_> = start.split(' ').chain(["sh", "-c", SHOW]).collect();
+        user.succeed(&words)
+    };
+    let in_lab = |network: &str| {
+        let up = format!("lab up {network} --detach");
+        user.succeed(&up.split(' ').collect::<Vec<_>>());
+        let printed = seen("lab exec b --");
+        user.succeed(&["lab", "down"]);
+        printed
+    };
+
+    let usual = in_lab("a,b --rtt 230ms");
+    assert!(usual.ends_with("\n1\n"), "{usual}");
+    assert_eq!(in_lab("a,b --rtt 230ms --rate 1mbit"), usual);
+    // 500 Mbit/s for 230 ms are 14.4 MB.
+    let raised = "58000000\n58000000\n1\n";
+    assert_eq!(in_lab("a,b --rtt 230ms --rate 500mbit"), raised);
+    assert_eq!(seen("wrap --rtt 230ms --down 500mbit --"), raised);
+
+    let network = "apiVersion: longhaul/v1\nregions: {all: [a, b]}\ndelays: {all: {all: 115ms}}\n\
+        nodes: {a: {down: 500mbit}}\ntcp: {sendBuffer: 1MB}\n";
+    user.write("net.yaml", network);
+    assert_eq!(in_lab("net.yaml"), "1000000\n58000000\n1\n");
+}
+
+#[test]
 fn settings_that_cannot_be_applied_are_named() {
     skip_without_namespaces!();
     let user = User::all().pop().unwrap();

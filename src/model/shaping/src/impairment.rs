@@ -326,6 +326,16 @@ impl Impairment {
             .unwrap_or_else(|| QueueConfig::packets(default_queue_length(self.rate, self.delay)))
     }
 
+    /// Returns the bytes that a sender must keep unacknowledged to fill the path, or 0 if it has no
+    /// rate. `downlink` is the receiver's, and `back` the delay of the acknowledgements.
+    pub fn bytes_in_flight(&self, downlink: Option<AccessLink>, back: Delay) -> u64 {
+        let path = self.collapsed();
+        let rate = path.rates().chain(downlink.map(|link| link.rate)).min();
+        let nanos = u128::from(path.delay.as_nanos()) + u128::from(back.as_nanos());
+        let bytes = rate.map_or(0, |rate| u128::from(rate.bytes_per_second()) * nanos);
+        u64::try_from(bytes / 1_000_000_000).unwrap_or(u64::MAX)
+    }
+
     /// Returns the number of packets that netem may hold, queued or in flight; further ones are
     /// dropped.
     pub fn limit(&self) -> u32 {

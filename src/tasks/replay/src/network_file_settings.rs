@@ -31,6 +31,7 @@ impl NetworkFileSettings {
         for file in &self.files {
             options.mtu = options.mtu.or(file.mtu);
             options.tcp = options.tcp.or(&file.tcp);
+            options.bytes_in_flight = options.bytes_in_flight.max(file.bytes_in_flight);
         }
         options
     }

@@ -162,6 +162,8 @@ pub struct LabOptions {
     /// True if the CPUs should be kept awake while the nodes exchange packets.
     pub keep_awake: bool,
     pub tcp: TcpSettings,
+    /// The bytes that TCP must be able to keep in flight, unless `tcp` sets its buffers.
+    pub bytes_in_flight: u64,
     pub line: DelayLineMode,
     /// True for the lab of `longhaul wrap`, whose first node reaches the outside through the
     /// second.
@@ -178,6 +180,7 @@ impl LabOptions {
         Self {
             mtu: intended.mtu(),
             tcp: intended.tcp().clone(),
+            bytes_in_flight: intended.bytes_in_flight(),
             ..Self::default()
         }
     }

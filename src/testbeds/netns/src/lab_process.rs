@@ -289,11 +289,7 @@ impl InnerLabProcess<'_> {
             announce(client, &StartResult::Log(lines));
         }
         let networks: Arc<[OwnedFd]> = built?.into();
-        tcp_settings::configure(
-            &networks[..nodes.len()],
-            &self.config.options.tcp,
-            self.folder,
-        )?;
+        tcp_settings::configure(&networks[..nodes.len()], &self.config.options, self.folder)?;
         let line = self.start_central_line()?;
         let agents = networks
             .iter()

@@ -131,6 +131,10 @@ fn make_node_namespace() -> Result<(OwnedFd, Connection), TestbedError> {
         // without IPv6 lacks the setting.
         fs::write("/proc/sys/net/ipv6/conf/all/keep_addr_on_down", "1")
             .or_log("cannot keep IPv6 addresses");
+        // A connection would otherwise begin with the round trip that an earlier one has measured,
+        // so a slow test would lengthen the timeouts of the next.
+        fs::write("/proc/sys/net/ipv4/tcp_no_metrics_save", "1")
+            .or_log("cannot turn off the cache of round trips");
         // Allow unprivileged pings. This is optional, and fails on kernels without the setting.
         fs::write("/proc/sys/net/ipv4/ping_group_range", "0 0").or_log("cannot allow ping sockets");
         Ok::<_, TestbedError>(Connection::open()?)

@@ -10,7 +10,7 @@ use netlink_packet_route::route::{
 };
 
 use super::namespaces::enter_network;
-use super::registry;
+use super::{LabOptions, registry};
 use longhaul_network::intended::{BufferSize, TcpSettings};
 use longhaul_tc::netlink::{Connection, NetlinkError, Request};
 use longhaul_testbed::TestbedError;
@@ -42,13 +42,13 @@ enum TcpSettingsError {
     NotInForce(EffectiveTcpSettings),
 }
 
-/// Applies `settings` in each network namespace, and records the result in the lab's `folder`.
+/// Applies the TCP settings of `options` in each network namespace, and records the result in the lab's `folder`.
 pub(super) fn configure(
     nodes: &[OwnedFd],
-    settings: &TcpSettings,
+    options: &LabOptions,
     folder: &Path,
 ) -> Result<(), TestbedError> {
-    let state = std::thread::scope(|scope| scope.spawn(|| enter_and_apply(nodes, settings)).join())
+    let state = std::thread::scope(|scope| scope.spawn(|| enter_and_apply(nodes, options)).join())
         .unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
     fs::write(folder.join(FILE), serde_json::json!(state).to_string())
         .map_err(system("cannot record the lab's TCP settings"))
@@ -57,16 +57,27 @@ pub(super) fn configure(
 /// Leaves the calling thread in the namespace of a node.
 fn enter_and_apply(
     nodes: &[OwnedFd],
-    settings: &TcpSettings,
+    options: &LabOptions,
 ) -> Result<Option<EffectiveTcpSettings>, TestbedError> {
-    let mut state = None;
-    for node in nodes {
-        enter_network(node)?;
-        if settings.is_empty() {
-            // All nodes have the same defaults, and a lab also works where they cannot be read.
-            return Ok(read_settings().ok());
+    let Some(first) = nodes.first() else {
+        return Ok(None);
+    };
+    enter_network(first)?;
+    // All nodes have the same defaults, and a lab also works where they cannot be read.
+    let mut state = read_settings().ok();
+    let needed = BufferSize::for_bytes_in_flight(options.bytes_in_flight);
+    let raised = |default: u32| needed.filter(|needed| needed.bytes() > default);
+    let settings = options.tcp.clone().or(&TcpSettings {
+        congestion: None,
+        send_buffer: state.as_ref().and_then(|tcp| raised(tcp.send_buffer)),
+        receive_buffer: state.as_ref().and_then(|tcp| raised(tcp.receive_buffer)),
+    });
+
+    if !settings.is_empty() {
+        for node in nodes {
+            enter_network(node)?;
+            state = Some(apply(&settings).map_err(|error| error.to_string())?);
         }
-        state = Some(apply(settings).map_err(|error| error.to_string())?);
     }
     Ok(state)
 }

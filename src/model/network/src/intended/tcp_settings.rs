@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
+use super::IntendedNetwork;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::{DeclaredUnit, scaled_decimal};
 
@@ -13,6 +14,10 @@ const BYTES: RangeInclusive<u32> = 4_096..=i32::MAX.unsigned_abs();
 
 /// Maximum length of an algorithm's name (`TCP_CA_NAME_MAX` without the terminating NUL).
 const MAX_NAME: usize = 15;
+
+/// The size of a buffer for each byte in flight. A loss doubles the unacknowledged data, and the
+/// kernel may keep half of a buffer for its own records.
+const BUFFER_PER_BYTE: u64 = 4;
 
 /// TCP settings for all nodes. A field that is `None` keeps its default.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,6 +77,33 @@ impl TcpSettings {
             send_buffer: self.send_buffer.or(fallback.send_buffer),
             receive_buffer: self.receive_buffer.or(fallback.receive_buffer),
         }
+    }
+}
+
+impl IntendedNetwork {
+    /// Returns the largest product of a path's rate and its round-trip time, in bytes.
+    pub fn bytes_in_flight(&self) -> u64 {
+        let to_downlinks = self.downlinks.keys().flat_map(|&to| {
+            let senders = (0..self.matrix.len()).filter(move |from| *from != to);
+            senders.map(move |from| (from, to))
+        });
+        let paths = self.paths.keys().copied().chain(to_downlinks);
+        let products = paths.map(|(from, to)| {
+            let back = self.matrix.delay(to, from);
+            self.impairment(from, to)
+                .bytes_in_flight(self.node_downlink(to), back)
+        });
+        products.max().unwrap_or(0)
+    }
+}
+
+impl BufferSize {
+    /// Returns a size, in whole megabytes, with which one connection keeps `bytes` in flight, or
+    /// `None` for 0.
+    pub fn for_bytes_in_flight(bytes: u64) -> Option<Self> {
+        let megabytes = bytes.saturating_mul(BUFFER_PER_BYTE).div_ceil(1_000_000);
+        let megabytes = u32::try_from(megabytes).unwrap_or(u32::MAX).min(2_000);
+        (bytes > 0).then_some(Self(megabytes * 1_000_000))
     }
 }
 

@@ -10,6 +10,7 @@ use longhaul_netns::uplink_choice::{UplinkChoice, kernel_forwards};
 use longhaul_netns::uplink_error::UplinkError;
 use longhaul_netns::wrapper_lab::{SOURCE, is_inside_wrapper};
 use longhaul_netns::{HostNetworkAccess, Lab, LabOptions, gateway, uplink};
+use longhaul_shaping::Row;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::error::system;
 use longhaul_testbed::node_marker::enclosing_lab;
@@ -79,7 +80,8 @@ fn check_routes() -> Result<(), UplinkError> {
     Ok(())
 }
 
-pub fn start_lab(name: &str) -> Result<(Lab, Reach), TestbedError> {
+/// Starts a lab whose TCP buffers suffice for `rows`.
+pub fn start_lab(name: &str, rows: &[Row]) -> Result<(Lab, Reach), TestbedError> {
     // All labs use the same addresses, so the outer lab's names would lead to the wrong nodes.
     if let Some(outer) = enclosing_lab() {
         return Err(format!(
@@ -89,26 +91,28 @@ pub fn start_lab(name: &str) -> Result<(Lab, Reach), TestbedError> {
         .into());
     }
     let environment = wrap_environment();
-    let error = match start_connected(name, environment.clone()) {
+    let error = match start_connected(name, rows, environment.clone()) {
         Ok(started) => return Ok(started),
         Err(_) if is_inside_wrapper() => UplinkError::Nested,
         Err(error) => error,
     };
-    Ok((start(name, environment, None)?, Reach(Err(error))))
+    Ok((start(name, rows, environment, None)?, Reach(Err(error))))
 }
 
 fn start_connected(
     name: &str,
+    rows: &[Row],
     environment: Vec<(String, String)>,
 ) -> Result<(Lab, Reach), UplinkError> {
     check_routes()?;
-    let lab = start(name, environment, Some(HostNetworkAccess::detect()?))?;
+    let lab = start(name, rows, environment, Some(HostNetworkAccess::detect()?))?;
     let warning = uplink::start(name)?;
     Ok((lab, Reach(Ok(warning.or_else(overlap_warning)))))
 }
 
 fn start(
     name: &str,
+    rows: &[Row],
     environment: Vec<(String, String)>,
     outside: Option<HostNetworkAccess>,
 ) -> Result<Lab, TestbedError> {
@@ -116,7 +120,19 @@ fn start(
     let options = LabOptions {
         outside,
         is_wrapper: true,
+        bytes_in_flight: bytes_in_flight(rows),
         ..LabOptions::default()
     };
     Lab::start_with_options(name, &names, SOURCE, environment, options)
+}
+
+/// Returns the larger of the two directions' products of rate and round-trip time.
+fn bytes_in_flight(rows: &[Row]) -> u64 {
+    let nodes = nodes();
+    let paths = [0, 1].map(|from| rows[from].to_node(&nodes[1 - from]).all);
+    let [up, down] = [(0, 1), (1, 0)].map(|(from, to)| {
+        let downlink = rows[to].downlink.as_ref().map(|downlink| downlink.link);
+        paths[from].bytes_in_flight(downlink, paths[to].delay)
+    });
+    up.max(down)
 }
