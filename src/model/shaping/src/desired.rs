@@ -261,6 +261,10 @@ fn check_supported(
             find_selector(impairments, |path| path.per_packet),
         ),
         (
+            "correlated duplication, corruption or reordering",
+            find_selector(impairments, Impairment::has_correlation_beyond_loss),
+        ),
+        (
             "a partition with --hang",
             find_selector(impairments, |path| path.drops_data),
         ),
@@ -590,23 +594,34 @@ mod tests {
         assert!(!warns(
             |impairment| impairment.loss = LossModel::Random(share("1%", "0%"))
         ));
-        assert!(warns(
+        assert!(!warns(
             |impairment| impairment.loss = LossModel::Random(share("1%", "25%"))
         ));
         assert!(!warns(|impairment| {
-            impairment.loss = LossModel::Random(share("1%", "25%"));
+            impairment.corrupt = share("1%", "0%");
             impairment.seed = None;
-        }));
-        assert!(warns(|impairment| impairment.duplicate = share("1%", "25%")));
-        assert!(warns(|impairment| {
-            let share = share("1%", "25%");
-            impairment.reorder = Some(ReorderSettings { share, gap: 1 });
         }));
         assert!(warns(|impairment| impairment.corrupt = share("1%", "0%")));
         assert!(warns(|impairment| {
             impairment.jitter.span = Span::from_millis(1);
             impairment.jitter.correlation = "5%".parse().unwrap();
         }));
+    }
+
+    #[test]
+    fn netem_refuses_correlations_that_would_lower_a_share() {
+        let share = share("1%", "25%");
+        let abilities = KernelCapabilities::all();
+        let lossy = plain().with_loss(LossModel::Random(share));
+        assert_eq!(refusal(&[lossy], &abilities), None);
+        for path in [
+            plain().with_duplicate(share),
+            plain().with_corrupt(share),
+            plain().with_reorder(Some(ReorderSettings { share, gap: 1 })),
+        ] {
+            let why = refusal(&[path], &abilities).unwrap();
+            assert!(why.contains("has correlated duplication"), "{why}");
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ mod delay_distribution;
 
 pub use delay_distribution::DelayDistribution;
 
-use super::markov_chain::{CorrelatedRandomDistribution, MarkovChain, inflation};
+use super::markov_chain::MarkovChain;
 use super::{CorrelatedProbability, Impairment, LossModel, TABLE_SCALE};
 use longhaul_core::units::{Delay, Probability, Span};
 
@@ -126,7 +126,7 @@ impl Impairment {
         }
     }
 
-    /// Returns the long-run loss rate, accounting for correlation and loss models.
+    /// Returns the long-run loss rate, also of the models with bursts.
     pub fn expected_loss(&self) -> f64 {
         self.loss.statistics().0
     }
@@ -197,60 +197,15 @@ impl LossModel {
     }
 }
 
-/// The user gets a note if correlation changes a configured probability by more than this fraction.
-const NOTE_THRESHOLD: f64 = 0.1;
-/// Rounding step for a reported effective probability, in billionths (0.1 %).
-const PRECISION: f64 = 1e6;
-
 impl CorrelatedProbability {
-    /// Returns the long-run fraction of affected packets if it is far from the configured
-    /// probability. Correlated random numbers cluster around 0.5, which causes the difference.
-    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // between 0 and a whole
-    pub fn effective(self) -> Option<Probability> {
-        let configured = self.probability.as_f64();
-        let picked = self.picked();
-        let rounded = ((picked * 1e9 / PRECISION).round() * PRECISION) as u32;
-        if (picked - configured).abs() > NOTE_THRESHOLD * configured {
-            Probability::from_billionths(rounded)
-        } else {
-            None
-        }
-    }
-
-    /// Returns `true` if both probability and correlation are strictly between 0 and 1. Otherwise
-    /// the affected fraction of packets is taken to equal the probability.
-    fn is_correlated(self) -> bool {
-        [self.probability, self.correlation]
-            .iter()
-            .all(|share| *share != Probability::ZERO && *share != Probability::ONE)
-    }
-
-    fn picked(self) -> f64 {
-        let probability = self.probability.as_f64();
-        let correlation = self.correlation.as_f64();
-        if self.is_correlated() {
-            CorrelatedRandomDistribution::stationary(correlation).below(probability)
-        } else {
-            probability
-        }
-    }
-
     /// Returns the long-run fraction of affected packets, and the factor by which correlation
     /// inflates its variance.
     fn statistics(self) -> (f64, f64) {
-        let probability = self.probability.as_f64();
         let correlation = self.correlation.as_f64();
-        if !self.is_correlated() {
-            return (probability, 1.0);
-        }
-        let draws = CorrelatedRandomDistribution::stationary(correlation);
-        let share = draws.below(probability);
-        let mut after = draws.given_below(probability);
-        let later = std::iter::from_fn(|| {
-            after = after.stepped(correlation);
-            Some(after.below(probability))
-        });
-        (share, inflation(share, later))
+        let inflation = (1.0 + correlation) / (1.0 - correlation);
+        let is_certain = self.probability == Probability::ONE;
+        let inflation = if is_certain { 1.0 } else { inflation };
+        (self.probability.as_f64(), inflation)
     }
 }
 

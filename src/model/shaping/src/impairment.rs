@@ -119,8 +119,8 @@ pub struct Jitter {
 )]
 pub struct CorrelatedProbability {
     pub probability: Probability,
-    /// Correlation with the previous packet's random number. Correlated numbers cluster around 0.5,
-    /// so a small probability affects fewer packets than configured.
+    /// The chance that a packet repeats the decision on the previous one. It is less than 100%,
+    /// and does not change the long-run share.
     #[serde(default)]
     pub correlation: Probability,
 }
@@ -166,15 +166,17 @@ impl Impairment {
     }
 
     /// Returns `true` if a seed is set but netem is still not reproducible: it starts correlated
-    /// random sequences from an unseeded value, and picks corrupted bits without the seed.
+    /// jitter from an unseeded value, and picks corrupted bits without the seed.
     pub fn escapes_seed_in_netem(&self) -> bool {
-        let shares = self
-            .shares()
-            .map(|(_, probability)| probability.correlation);
-        let is_correlated =
-            self.jitter.correlation != Probability::ZERO || shares != [Probability::ZERO; 4];
+        let is_correlated = self.jitter.correlation != Probability::ZERO;
         let flips = self.corrupt.probability != Probability::ZERO;
         self.seed.is_some() && (flips || is_correlated)
+    }
+
+    /// Returns `true` if an effect is correlated for which netem has no two-state chain.
+    pub(crate) fn has_correlation_beyond_loss(&self) -> bool {
+        let [_, others @ ..] = self.shares();
+        (others.iter()).any(|(_, share)| share.correlation != Probability::ZERO)
     }
 
     /// Returns the per-packet probabilities, each with the name of its effect.
@@ -272,6 +274,8 @@ impl Impairment {
                 "a gap of 1 packet or more"
             } else if reorder.share.probability == Probability::ZERO {
                 "a probability above 0%"
+            } else if reorder.share.correlation == Probability::ONE {
+                "a correlation below 100%"
             } else {
                 return Ok(self);
             };
@@ -291,7 +295,8 @@ impl Impairment {
 
     pub fn netem(&self) -> NetemOptions {
         let chain = match self.loss {
-            LossModel::None | LossModel::Random(_) => None,
+            LossModel::None => None,
+            LossModel::Random(share) => share.in_kernel().as_loss_chain(),
             LossModel::Gilbert(model) => Some(LossChain::Gilbert(model.in_kernel())),
             LossModel::States(model) => Some(LossChain::FourState(model.in_kernel())),
         };
@@ -304,7 +309,10 @@ impl Impairment {
             distribution: self.jitter.distribution.clone(),
             delay_correlation: self.jitter.correlation.to_kernel_u32(),
             limit: self.limit(),
-            loss: self.loss.share().in_kernel(),
+            loss: match chain {
+                Some(_) => NetemProbability::default(),
+                None => CorrelatedProbability::new(self.loss.share().probability).in_kernel(),
+            },
             chain,
             duplicate: self.duplicate.in_kernel(),
             reorder,
@@ -441,6 +449,9 @@ impl CorrelatedProbability {
     ) -> Result<(), ImpairmentError> {
         if self.probability == Probability::ZERO && self.correlation != Probability::ZERO {
             return Err(needs(field, correlation, "a probability above 0%"));
+        }
+        if self.correlation == Probability::ONE {
+            return Err(needs(field, correlation, "a value below 100%"));
         }
         Ok(())
     }

@@ -56,8 +56,25 @@ pub struct NetemOptions {
 pub struct NetemProbability {
     /// The probability, as a fraction of 2^32 − 1.
     pub share: u32,
-    /// Correlation of each random number with the previous one.
+    /// Correlation of each decision with the previous one.
     pub correlation: u32,
+}
+
+impl NetemProbability {
+    /// Returns the probability that a packet is affected, given whether the previous one was. The
+    /// correlation is the chance that it repeats that decision, which keeps the long-run share.
+    pub(crate) fn after(self, was_affected: bool) -> u32 {
+        let independent = u64::from(self.share) * u64::from(!self.correlation);
+        let independent = u32::try_from(independent / u64::from(u32::MAX)).unwrap_or(u32::MAX);
+        independent + u32::from(was_affected) * self.correlation
+    }
+
+    /// Returns the loss model with this share and correlation, or `None` for independent losses.
+    /// netem's own correlation would lower the share.
+    pub(crate) fn as_loss_chain(self) -> Option<LossChain> {
+        let is_correlated = self.correlation != 0 && self.share != u32::MAX;
+        is_correlated.then(|| LossChain::Gilbert([self.after(false), !self.after(true), 0, 0]))
+    }
 }
 
 /// A Markov-chain loss model, with probabilities as fractions of 2^32 − 1.

@@ -1,4 +1,4 @@
-//! Random per-packet decisions that mirror netem's, shared by the delay line and the simulator.
+//! Random per-packet decisions, shared by the delay line and the simulator.
 
 use std::sync::Arc;
 
@@ -14,10 +14,10 @@ use longhaul_core::units::Span;
 pub struct PathRandomState {
     rng: ChaCha8Rng,
     jitter: CorrelatedRandom,
-    loss: CorrelatedRandom,
-    duplicate: CorrelatedRandom,
-    corrupt: CorrelatedRandom,
-    reorder: CorrelatedRandom,
+    loss: PreviousDecision,
+    duplicate: PreviousDecision,
+    corrupt: PreviousDecision,
+    reorder: PreviousDecision,
     state: LossState,
     /// Jitter table, cached to avoid a lookup per packet. `None` without jitter.
     jitter_table: Option<Arc<[i16]>>,
@@ -40,6 +40,10 @@ struct CorrelatedRandom {
     last: u32,
 }
 
+/// The state of a two-state chain: `true` if the previous packet was affected.
+#[derive(Debug, Clone)]
+struct PreviousDecision(bool);
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Corruption {
     /// Index of the corrupted byte, modulo the packet length.
@@ -58,10 +62,10 @@ impl PathRandomState {
     pub fn new(netem: &NetemOptions, mut rng: ChaCha8Rng) -> Self {
         Self {
             jitter: CorrelatedRandom::new(&mut rng, netem.delay_correlation),
-            loss: CorrelatedRandom::new(&mut rng, netem.loss.correlation),
-            duplicate: CorrelatedRandom::new(&mut rng, netem.duplicate.correlation),
-            corrupt: CorrelatedRandom::new(&mut rng, netem.corrupt.correlation),
-            reorder: CorrelatedRandom::new(&mut rng, netem.reorder.correlation),
+            loss: PreviousDecision::new(&mut rng, netem.loss),
+            duplicate: PreviousDecision::new(&mut rng, netem.duplicate),
+            corrupt: PreviousDecision::new(&mut rng, netem.corrupt),
+            reorder: PreviousDecision::new(&mut rng, netem.reorder),
             state: LossState::Good,
             jitter_table: (netem.jitter > Span::ZERO).then(|| netem.distribution.table()),
             rng,
@@ -83,10 +87,6 @@ impl PathRandomState {
     /// losses.
     pub fn update(&mut self, netem: &NetemOptions) {
         self.jitter.correlation = netem.delay_correlation;
-        self.loss.correlation = netem.loss.correlation;
-        self.duplicate.correlation = netem.duplicate.correlation;
-        self.corrupt.correlation = netem.corrupt.correlation;
-        self.reorder.correlation = netem.reorder.correlation;
         self.jitter_table = (netem.jitter > Span::ZERO).then(|| netem.distribution.table());
         if matches!(netem.chain, Some(LossChain::Gilbert(_)))
             && self.state != LossState::LostInBurst
@@ -97,13 +97,13 @@ impl PathRandomState {
 
     /// Returns `true` if the next packet is duplicated.
     pub fn doubles(&mut self, netem: &NetemOptions) -> bool {
-        hit(netem.duplicate, &mut self.duplicate, &mut self.rng)
+        self.duplicate.next(netem.duplicate, &mut self.rng)
     }
 
     /// Returns `true` if the next packet is lost.
     pub fn loses(&mut self, netem: &NetemOptions) -> bool {
         match netem.chain {
-            None => hit(netem.loss, &mut self.loss, &mut self.rng),
+            None => self.loss.next(netem.loss, &mut self.rng),
             Some(LossChain::Gilbert([to_bad, to_good, bad_survival, good_loss])) => {
                 let step = self.rng.next_u32();
                 let loss_draw = self.rng.next_u32();
@@ -128,7 +128,7 @@ impl PathRandomState {
 
     /// Returns the corruption of the next packet, if any.
     pub fn damages(&mut self, netem: &NetemOptions) -> Option<Corruption> {
-        let damaged = hit(netem.corrupt, &mut self.corrupt, &mut self.rng);
+        let damaged = self.corrupt.next(netem.corrupt, &mut self.rng);
         damaged.then(|| Corruption {
             byte: self.rng.next_u32(),
             bit: (self.rng.next_u32() % 8).to_le_bytes()[0],
@@ -137,7 +137,7 @@ impl PathRandomState {
 
     /// Returns `true` if a candidate for reordering skips the delay.
     pub fn sends_ahead(&mut self, netem: &NetemOptions) -> bool {
-        hit(netem.reorder, &mut self.reorder, &mut self.rng)
+        self.reorder.next(netem.reorder, &mut self.rng)
     }
 
     /// Returns the delay of the next packet in nanoseconds. It can be negative if the jitter is
@@ -210,8 +210,14 @@ fn next_of_four(state: LossState, [p13, p31, p32, p14, p23]: [u32; 5], draw: u32
     }
 }
 
-/// Returns `true` if an event with the `wanted` probability occurs. Probability 0 consumes no
-/// random number.
-fn hit(wanted: NetemProbability, draws: &mut CorrelatedRandom, rng: &mut ChaCha8Rng) -> bool {
-    wanted.share != 0 && wanted.share >= draws.draw(rng)
+impl PreviousDecision {
+    fn new(rng: &mut ChaCha8Rng, wanted: NetemProbability) -> Self {
+        Self(wanted.share > rng.next_u32())
+    }
+
+    /// Returns `true` if the next packet is affected. Probability 0 consumes no random number.
+    fn next(&mut self, wanted: NetemProbability, rng: &mut ChaCha8Rng) -> bool {
+        self.0 = wanted.share != 0 && wanted.after(self.0) >= rng.next_u32();
+        self.0
+    }
 }

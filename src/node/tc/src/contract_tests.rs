@@ -328,7 +328,7 @@ fn all_kinds() -> Vec<Impairment> {
         })
         .collect();
     let reorder = Some(ReorderSettings {
-        share: share("5%"),
+        share: CorrelatedProbability::new(to_bad),
         gap: 3,
     });
     let rate = Some("10mbit".parse().unwrap());
@@ -339,7 +339,9 @@ fn all_kinds() -> Vec<Impairment> {
         modified(delay.clone(), &|path| {
             (path.jitter, path.loss) = (jitter(custom_table(1)), states);
         }),
-        modified(delay.clone(), &|path| path.corrupt = share("0.1%")),
+        modified(delay.clone(), &|path| {
+            path.corrupt = CorrelatedProbability::new(good_loss)
+        }),
         modified(delay.clone(), &|path| path.reorder = reorder),
         modified(delay.clone(), &|path| path.rate = rate),
         modified(delay.clone(), &|path| {

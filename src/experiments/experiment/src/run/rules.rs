@@ -188,6 +188,14 @@ const CORRECTIONS: &[Correction] = &[
         error: "metrics left out the last row of a CSV file without a final newline",
         affects: |plan| plan.has_unterminated_results,
     },
+    Correction {
+        rules: Rules(9),
+        error: "a correlation changed the share of the packets that its effect hit",
+        affects: |plan| {
+            let effects = ["loss", "duplicate", "corrupt", "reorder"];
+            (effects.iter()).any(|effect| plan.has_field(&format!("{effect}Correlation")))
+        },
+    },
 ];
 
 /// The errors that affect a stored run. It is displayed as a list of them.

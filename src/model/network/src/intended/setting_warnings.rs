@@ -6,12 +6,7 @@ use super::IntendedNetwork;
 use super::unused_burst_length::is_lossy;
 use longhaul_core::message::{Message, texts};
 use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_core::units::Probability;
-use longhaul_shaping::{CorrelatedProbability, Protocol, ProtocolPorts};
-
-/// Paths grouped by effect name (such as loss) and by configured probability and correlation.
-type PathsByCorrelation =
-    BTreeMap<(&'static str, CorrelatedProbability), Vec<(NodeIndex, NodeIndex)>>;
+use longhaul_shaping::{Protocol, ProtocolPorts};
 
 impl IntendedNetwork {
     /// Returns a note for each setting that has no effect, or another one than it suggests.
@@ -27,8 +22,7 @@ impl IntendedNetwork {
     }
 
     fn setting_remarks(&self) -> Vec<String> {
-        let mut notes = self.correlation_notes();
-        notes.extend(self.service_rate_notes());
+        let mut notes = Vec::from_iter(self.service_rate_notes());
         notes.extend(self.overridden_service_notes());
         notes.extend(self.protocol_number_notes());
         notes.extend(self.unused_queue_note());
@@ -136,54 +130,11 @@ impl IntendedNetwork {
         })
     }
 
-    /// Returns one warning for each configured probability whose effective value is very different
-    /// because of its correlation setting.
-    fn correlation_notes(&self) -> Vec<String> {
-        let mut notes = Vec::new();
-        for ((what, probability), paths) in self.correlated_shares() {
-            let Some(effective) = probability.effective() else {
-                continue;
-            };
-            let or_bursts = if what == "loss" {
-                ", or use `bursts`"
-            } else {
-                ""
-            };
-            notes.push(format!(
-                "{what} of {} with a correlation of {} is effectively {effective} on {}; \
-                 remove the correlation{or_bursts}",
-                probability.probability,
-                probability.correlation,
-                describe_paths(self.matrix.names(), &paths)
-            ));
-        }
-        notes
-    }
-
     /// Returns the remarks of the file's reader and the [`notes`](Self::notes), without a prefix.
     pub fn input_notes(&self) -> Vec<String> {
         let mut all = self.matrix.remarks().to_vec();
         all.extend(self.setting_remarks());
         all
-    }
-
-    fn correlated_shares(&self) -> PathsByCorrelation {
-        let mut shares = PathsByCorrelation::new();
-        for (path, intent) in &self.paths {
-            let services = intent.ports.iter().map(|(_, impairment)| impairment);
-            for impairment in services.chain([&intent.all]) {
-                for (what, probability) in impairment.shares() {
-                    if probability.correlation == Probability::ZERO {
-                        continue;
-                    }
-                    let paths = shares.entry((what, probability)).or_default();
-                    if paths.last() != Some(path) {
-                        paths.push(*path);
-                    }
-                }
-            }
-        }
-        shares
     }
 }
 

@@ -130,24 +130,6 @@ fn notes(rules: &str) -> Vec<String> {
 }
 
 #[test]
-fn warns_when_correlation_distorts_probability() {
-    assert_eq!(notes("defaults: {loss: 1%, duplicate: 2%}"), [""; 0]);
-    assert_eq!(
-        notes("defaults: {loss: 1%, lossCorrelation: 25%}"),
-        [
-            "note: loss of 1% with a correlation of 25% is effectively 0% on a1 → a2 and 5 more paths; remove the correlation, \
-             or use `bursts`"
-        ]
-    );
-    assert_eq!(
-        notes("paths: [{from: a1, to: b1, duplicate: 30%, duplicateCorrelation: 50%}]"),
-        [
-            "note: duplication of 30% with a correlation of 50% is effectively 12.9% on a1 → b1; remove the correlation"
-        ]
-    );
-}
-
-#[test]
 fn applies_absolute_and_relative_delays() {
     let rules = "defaults: {delay: +1ms}\npaths:\n  - {from: a1, delay: 7ms}\n  - {from: a2, delay: -5ms}\n";
     let intended = load(&format!("{HEAD}{rules}"), &[]).unwrap();

@@ -60,7 +60,7 @@ pub enum ShapingError {
         kernel: String,
     },
     #[error(
-        "the path to {selector} has {link}, which netem does not support (it does not split segments, and it queues packets after delaying them); use the user-space backend"
+        "the path to {selector} has {link}, which netem does not support; use the user-space backend"
     )]
     NoQueue {
         selector: PacketSelector,

@@ -8,7 +8,8 @@ use rand_chacha::ChaCha8Rng;
 
 use super::*;
 use crate::{
-    CustomQuantileTable, Distribution, FourStateLoss, GilbertElliott, Jitter, ReorderSettings,
+    CustomQuantileTable, Distribution, FourStateLoss, GilbertElliott, Jitter, PathRandomState,
+    ReorderSettings,
 };
 use longhaul_core::units::Probability;
 
@@ -186,22 +187,26 @@ fn four_state_loss_rate_matches_stationary_distribution() {
 }
 
 #[test]
-fn correlated_probability_matches_simulation() {
+fn correlation_keeps_the_share() {
     for (text, correlation) in [("5%", "25%"), ("20%", "50%"), ("60%", "75%")] {
         let correlated_probability = CorrelatedProbability {
             probability: percent(text),
             correlation: percent(correlation),
         };
         let probability = correlated_probability.probability.as_f64();
-        let rho = correlated_probability.correlation.as_f64();
-        let mut last = 0.5;
-        let (seen, observed_inflation) = simulate(|rng| {
-            last = last * rho + unit(rng) * (1.0 - rho);
-            last <= probability
-        });
         let (expected, inflation) = correlated_probability.statistics();
-        assert_near(seen, expected, 0.02 * expected + 0.0005);
-        assert_near(observed_inflation / inflation, 1.0, 0.15);
+        assert_near(expected, probability, 1e-12);
+
+        let netem = Impairment::default()
+            .with_loss(LossModel::Random(correlated_probability))
+            .with_duplicate(correlated_probability)
+            .netem();
+        for decide in [PathRandomState::loses, PathRandomState::doubles] {
+            let mut state = PathRandomState::seeded(&netem, 1);
+            let (seen, observed_inflation) = simulate(|_| decide(&mut state, &netem));
+            assert_near(seen, expected, 0.02 * expected + 0.0005);
+            assert_near(observed_inflation / inflation, 1.0, 0.15);
+        }
     }
     assert_near(
         CorrelatedProbability::new(percent("5%")).statistics().0,

@@ -134,6 +134,12 @@ const AFFECTED: &[(u32, &str, &str, [&str; 2])] = &[
         "chains: {}, strategies: [{parameters: {solver: milp}}]",
         ["milp", "assumed"],
     ),
+    (
+        8,
+        "correlation",
+        "topologies: [{loss: 5%, lossCorrelation: 25%}]",
+        ["lossCorrelation", "jitter"],
+    ),
 ];
 
 #[test]

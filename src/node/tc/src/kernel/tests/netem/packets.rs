@@ -292,8 +292,7 @@ fn loss_models_and_jitter_tables_affect_pings() {
         p13: percent("0%"),
         ..states
     };
-    // With 50 % correlation, a probability of 30 % selects 12.6 % of the packets.
-    let [third, most] = ["30%", "90%"].map(correlated);
+    let third = correlated("30%");
     for (backend, mut tc) in real_backends() {
         let cases = [
             (
@@ -308,18 +307,16 @@ fn loss_models_and_jitter_tables_affect_pings() {
                 with(base.clone(), |path| path.loss = LossModel::Random(third)),
                 MANY,
             ),
-            (with(base.clone(), |path| path.duplicate = most), (200, "")),
         ];
         let found = measure(&lab, (&mut tc, backend), cases);
         println!("{backend}: {found:#?}");
-        let [states, every_other, together, double] = found;
+        let [states, every_other, together] = found;
         assert_within(
             backend,
             [
                 ("states", states.received, 230.0..440.0),
                 ("every other one", every_other.received, 49.0..51.0),
-                ("losses together", together.received, 385.0..490.0),
-                ("duplicates", double.duplicates, 185.001..1e9),
+                ("losses together", together.received, 260.0..440.0),
             ],
         );
         // A third arrives after 10 ms, two thirds after 40 ms.
