@@ -46,7 +46,7 @@ Exit code: 0 the paths are cut, 1 packets can still cross, 2 an input or system 
 pub(super) struct PartitionArgs {
     /// Nodes on one side of the partition: a node, region or service, a pattern with one `*`, or a
     /// comma-separated list. Inside `longhaul wrap`, the default is the client, but the server for
-    /// --hang with --one-way
+    /// --hang
     #[arg(add = shell_completion::nodes())]
     a: Option<String>,
     /// Nodes on the other side of the partition [default: all other nodes]
@@ -55,7 +55,7 @@ pub(super) struct PartitionArgs {
     /// Drop only the packets from A to B
     #[arg(long)]
     one_way: bool,
-    /// Let TCP connections open, and hold back only their data; other packets pass
+    /// Hold only the replies of TCP servers; with --one-way, all TCP data from A to B
     #[arg(long)]
     hang: bool,
     /// Ends only the partition with the same arguments, for a client whose faults overlap.
@@ -130,18 +130,15 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
             .context("--hang affects only TCP; for other packets, remove it")?;
     }
     let mut testbed = args.target.connect_to_change()?;
-    // Holding back the requests alone would have the same effect as holding back all data.
-    let default = if args.hang && args.one_way {
-        SERVER
-    } else {
-        CLIENT
-    };
+    let default = if args.hang { SERVER } else { CLIENT };
     let side = args
         .a
         .as_deref()
         .or(is_wrapper(testbed.nodes()).then_some(default));
     let side = side.context("name the nodes to cut off, as in `longhaul partition oslo`")?;
-    let partition = parse(side, args.b.as_deref(), args.one_way);
+    // Under `wrap`, all replies take one direction, whatever the ports of their connections.
+    let one_way = args.one_way || args.hang && args.a.is_none();
+    let partition = parse(side, args.b.as_deref(), one_way);
     let cut = RuleChange::Partition(partition.clone()).for_ports(&ports);
     if args.clear {
         return undo(&mut testbed, cut, &args.json, out);

@@ -6,12 +6,13 @@
 import contextlib
 import json
 import socket
+import ssl
 import subprocess
 import sys
 import threading
 import time
 
-PORT = 8443
+PORT, TLS_PORT = 8443, 8444
 PAY, MAIL, LOCAL = "127.0.0.2", "127.0.0.3", "127.0.0.1"
 FAULTS = [(["partition"], "connect"), (["partition", "--hang"], "read"), (["reject"], "refused")]
 
@@ -28,12 +29,18 @@ def echo(connection):
             connection.sendall(data)
 
 
-def serve(port):
+def secure_echo(connection):
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain("server.pem", "key.pem")
+    echo(context.wrap_socket(connection, server_side=True))
+
+
+def serve(port, answer=echo):
     listener = socket.create_server(("0.0.0.0", port))
 
     def accept():
         while True:
-            threading.Thread(target=echo, args=(listener.accept()[0],), daemon=True).start()
+            threading.Thread(target=answer, args=(listener.accept()[0],), daemon=True).start()
 
     threading.Thread(target=accept, daemon=True).start()
     return listener.getsockname()[1]
@@ -67,25 +74,38 @@ def affected():
     return json.loads(longhaul("status", "--json"))["faults"][-1]["affected"]
 
 
-def hang():
-    ask(LOCAL)
-    for word, sides in [(b"both", []), (b"reply", ["--one-way"])]:
-        longhaul("partition", *sides, "--hang")
-        connection = socket.create_connection((LOCAL, PORT), 30)
-        connection.settimeout(0.5)
-        connection.sendall(word)
-        try:
-            raise AssertionError(connection.recv(9))
-        except TimeoutError:
-            pass
-        while sides and not is_received(word):
-            time.sleep(0.01)
-        assert is_received(word) == bool(sides)
+def assert_hangs(connection, word, seconds):
+    """Checks that the server gets `word` at once, and that its reply waits for `heal`."""
+    connection.settimeout(seconds)
+    connection.sendall(word)
+    try:
+        raise AssertionError(connection.recv(9))
+    except TimeoutError as error:
+        assert error.errno is None, "the kernel has given up"
+    while not is_received(word):
+        time.sleep(0.01)
 
-        longhaul("heal")
-        connection.settimeout(30)
-        assert connection.recv(9) == word
-        connection.close()
+    longhaul("heal")
+    # After 7 s, the next retransmission is more than 5 s away.
+    connection.settimeout(4)
+    assert connection.recv(9) == word
+    connection.close()
+
+
+def hang():
+    for word, sides, seconds in [(b"default", [], 7), (b"named", ["client", "server"], 0.5)]:
+        connection = socket.create_connection((LOCAL, PORT), 30)
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 3000)
+        exchange(connection)
+        longhaul("partition", *sides, "--hang")
+        assert_hangs(connection, word, seconds)
+
+    for version in ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3:
+        context = ssl.create_default_context(cafile="server.pem")
+        context.maximum_version = version
+        longhaul("partition", "--hang")
+        plain = socket.create_connection((LOCAL, TLS_PORT), 30)
+        assert_hangs(context.wrap_socket(plain, server_hostname="localhost"), version.name.encode(), 0.5)
 
 
 def hosts():
@@ -147,6 +167,10 @@ def itself():
 
 def machine(scenario, *options):
     serve(PORT)
+    if scenario == "hang":
+        request = "req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out server.pem -subj /CN=localhost"
+        subprocess.run(["openssl", *request.split()], check=True, capture_output=True)
+        serve(TLS_PORT, secure_echo)
     with open("daemon", "w") as file:
         file.write(str(serve(0)))
     # The scenarios compare the counts of their faults, and some expect none.

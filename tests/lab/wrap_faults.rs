@@ -13,8 +13,8 @@ fn run(user: &User, scenario: &str, options: &str) -> String {
 }
 
 #[test]
-fn hanging_connections_open_and_get_their_data_after_heal() {
-    on_own_machine(|user| drop(run(user, "hang", "--only 8443")));
+fn hung_server_gets_requests_and_replies_after_heal() {
+    on_own_machine(|user| drop(run(user, "hang", "--only 8443,8444")));
 }
 
 #[test]

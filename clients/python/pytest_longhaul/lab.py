@@ -149,7 +149,7 @@ class Lab:
         """Drops the packets between `a` and `b`, or between `a` and all other nodes.
 
         Under `wrap`, `a` defaults to the tests. `only` limits the partition to some ports. With
-        `hang`, TCP connections still open, and only their data is held back.
+        `hang`, TCP servers still get their requests, and only their replies are held.
         """
         self._require_nodes(a)
         sides = [_join(side) for side in (a, b) if side is not None]

@@ -62,12 +62,8 @@ def test_bandwidth(run, session, command):
     assert seconds(session, LARGE) >= 0.95
 
 
-@pytest.mark.parametrize(
-    "command",
-    ["partition --only 8080 --hang", "partition --only 8080 --hang --one-way"],
-)
-def test_timeout(run, session, command):
-    run(command)
+def test_timeout(run, session):
+    run("partition --only 8080 --hang")
     for client in (session, requests):
         with pytest.raises(requests.ReadTimeout):
             client.get(SMALL, timeout=(30, 0.3))

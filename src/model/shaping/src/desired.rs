@@ -266,7 +266,7 @@ fn check_supported(
         ),
         (
             "a partition with --hang",
-            find_selector(impairments, |path| path.drops_data),
+            find_selector(impairments, |path| path.hang.is_some()),
         ),
     ] {
         if let Some(selector) = selector {

@@ -37,7 +37,6 @@ const ORDERING_RATE: Rate = Rate::from_gigabits(1_000_000);
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(try_from = "serialized::StoredImpairment")]
 #[non_exhaustive]
-#[allow(clippy::struct_excessive_bools)] // The settings are independent.
 pub struct Impairment {
     /// The mean one-way delay, including that of the route's links.
     pub delay: Delay,
@@ -48,9 +47,9 @@ pub struct Impairment {
     pub spread: Option<FlowDelaySpread>,
     #[serde(skip_serializing_if = "is_default")]
     pub loss: LossModel,
-    /// True if all TCP segments with data or a FIN are lost, so that connections open and hang.
+    /// The TCP data that is held for as long as this is set, so that connections open and hang.
     #[serde(skip_serializing_if = "is_default")]
-    pub drops_data: bool,
+    pub hang: Option<HeldData>,
     /// Fraction of packets that are duplicated. Each copy is lost, corrupted and delayed
     /// independently.
     #[serde(skip_serializing_if = "is_default")]
@@ -99,6 +98,14 @@ pub struct Impairment {
     /// this ID, share their random state and their rate limiter.
     #[serde(skip_serializing_if = "is_default")]
     pub stream: u16,
+}
+
+/// The senders whose TCP data a hanging path holds. A server's part of a TLS handshake passes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum HeldData {
+    OfServers,
+    OfAll,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]

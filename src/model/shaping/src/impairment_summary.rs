@@ -12,7 +12,7 @@ pub fn beyond_delay(impairments: impl IntoIterator<Item = Impairment>) -> Option
         ("jitter", |path| path.jitter != Jitter::default()),
         ("spread", |path| path.spread.is_some()),
         ("loss", |path| path.loss != LossModel::None),
-        ("hanging data", |path| path.drops_data),
+        ("hanging data", |path| path.hang.is_some()),
         ("duplicates", |path| {
             path.duplicate != CorrelatedProbability::default()
         }),

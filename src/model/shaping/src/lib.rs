@@ -72,7 +72,8 @@ pub use filter_pattern::{FilterPattern, PortBlock, PortSide, ProtocolMatch};
 pub use flow_delay_spread::{FlowDelaySpread, FlowDelaySpreadError};
 pub use htb_classes::{ClassId, HtbClassParams};
 pub use impairment::{
-    CorrelatedProbability, Impairment, ImpairmentError, ImpairmentField, Jitter, ReorderSettings,
+    CorrelatedProbability, HeldData, Impairment, ImpairmentError, ImpairmentField, Jitter,
+    ReorderSettings,
 };
 pub use impairment_summary::beyond_delay;
 pub use incoming_path::IncomingPath;

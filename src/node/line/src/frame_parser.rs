@@ -15,14 +15,14 @@ const ETHERTYPE_OFFSET: usize = 12;
 const VLAN_TAG: usize = 4;
 const FRAGMENT_OFFSET: u16 = 0x1fff;
 const MORE_FRAGMENTS: u16 = 0x2000;
-const IPV6_HEADER: usize = 40;
+pub(crate) const IPV6_HEADER: usize = 40;
 /// The IPv6 next-header number of a fragment header, and that header's length.
 const IPV6_FRAGMENT: u8 = 44;
 const IPV6_FRAGMENT_HEADER: usize = 8;
 const IGMP: u8 = 2;
 const TCP: u8 = 6;
-const FIN: u8 = 0x01;
-const SYN: u8 = 0x02;
+pub(crate) const FIN: u8 = 0x01;
+pub(crate) const SYN: u8 = 0x02;
 const ICMP6: u8 = 58;
 const WORDS_WITHOUT_OPTIONS: u8 = 5;
 /// IP protocol numbers of TCP, UDP, DCCP, SCTP and UDP-Lite.
@@ -292,7 +292,7 @@ pub(crate) fn network(frame: &[u8], link_layer: LinkLayer) -> Option<usize> {
     .then_some(start)
 }
 
-fn ports(packet: &[u8], offset: usize) -> Option<Ports> {
+pub(crate) fn ports(packet: &[u8], offset: usize) -> Option<Ports> {
     Some(Ports {
         source: u16::from_be_bytes(field(packet, offset)?),
         destination: u16::from_be_bytes(field(packet, offset + 2)?),
@@ -303,7 +303,7 @@ fn ethertype(frame: &[u8], offset: usize) -> Option<u16> {
     field::<2>(frame, offset).map(u16::from_be_bytes)
 }
 
-fn field<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {
+pub(crate) fn field<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {
     bytes.get(offset..offset + N)?.try_into().ok()
 }
 

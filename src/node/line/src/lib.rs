@@ -65,8 +65,10 @@ mod sender_group;
 mod sender_limit;
 mod sender_output;
 mod shared_links;
+mod tcp_segment;
 pub mod test_hooks;
 mod timestamp_conversion;
+mod tls_handshake;
 mod transmission_timing;
 mod wakeup;
 

@@ -10,6 +10,7 @@
 //! replaced.
 
 mod bottlenecks;
+mod hanging_connections;
 mod held_packet;
 mod path_state;
 mod path_table_update;
@@ -20,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
 
+use self::hanging_connections::HangingConnections;
 pub(crate) use self::held_packet::HeldPacket;
 use self::path_state::{PathState, PathStateIndex, QueuedPacket};
 use self::reorder_prevention::OrderingBounds;
@@ -31,6 +33,7 @@ use super::monotonic_time::MonotonicTime;
 use super::neighbours::{Neighbour, Neighbours};
 use super::path_table::{PathIndex, PathTable};
 use super::shared_links::{PacketRoute, SharedLinks};
+use super::tcp_segment::TcpSegment;
 use longhaul_core::sync::lock;
 use longhaul_core::units::{Delay, Span};
 use longhaul_shaping::{AccessLink, Corruption, PacketSelector};
@@ -52,6 +55,11 @@ pub(crate) trait SchedulablePacket: Sized + Debug + Send + 'static {
     /// Returns `count` frames from number `first` on as one packet, with the memory that it uses.
     /// Returns `None` if the packet cannot be split.
     fn part(&self, _first: usize, _count: usize, _link_layer: LinkLayer) -> Option<(Self, usize)> {
+        None
+    }
+
+    /// Returns the segment of a packet that is known to be TCP.
+    fn tcp_segment(&self, _link_layer: LinkLayer) -> Option<TcpSegment<'_>> {
         None
     }
 
@@ -118,6 +126,7 @@ pub(crate) struct PacketScheduler<T> {
     /// The latest due time of a packet whose path may have been cut since it was sent.
     cut_due: MonotonicTime,
     timings: FragmentCache<PacketTiming>,
+    hanging: HangingConnections<T>,
     heap: BinaryHeap<HeldPacket<T>>,
     sequence: u64,
     /// Number of packets waiting in bottlenecks.
@@ -159,6 +168,7 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
             removed_due: MonotonicTime::START,
             cut_due: MonotonicTime::START,
             timings: FragmentCache::default(),
+            hanging: HangingConnections::new(),
             heap: BinaryHeap::new(),
             sequence: 0,
             waiting: 0,

@@ -8,6 +8,7 @@ use super::offload_header::{self, OffloadHeader};
 use super::packet_buffer::{OFFLOAD_HEADER, Packet};
 use super::packet_scheduler::SchedulablePacket;
 use super::segmentation::LargeSegment;
+use super::tcp_segment::TcpSegment;
 use longhaul_shaping::Corruption;
 
 /// Offset of the checksum in a TCP header. It distinguishes TCP from UDP in the offload header.
@@ -137,6 +138,10 @@ impl SchedulablePacket for Packet {
         let part = Self::Copied(LargeSegment::parse(self.bytes(), link_layer)?.part(first, count));
         let size = part.size();
         Some((part, size))
+    }
+
+    fn tcp_segment(&self, link_layer: LinkLayer) -> Option<TcpSegment<'_>> {
+        TcpSegment::parse(self.frame(), link_layer)
     }
 
     fn copy(&self) -> Self {

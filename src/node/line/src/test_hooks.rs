@@ -9,6 +9,8 @@ use super::packet_buffer::OFFLOAD_HEADER;
 use super::path_table::PathTable;
 use super::schedulable_packet::{damaged, length};
 use super::segmentation;
+use super::tcp_segment::TcpSegment;
+use super::tls_handshake::ServerHandshake;
 
 /// Returns the impairment that applies to an Ethernet frame, if any.
 pub fn impairment_of(
@@ -27,6 +29,9 @@ pub fn frame(bytes: &[u8]) -> Result<(), String> {
     for link_layer in [LinkLayer::Ethernet, LinkLayer::Bare] {
         let _ = frame_parser::flow(frame, link_layer);
         let _ = segmentation::split(bytes, link_layer);
+        if let Some(segment) = TcpSegment::parse(frame, link_layer) {
+            ServerHandshake::default().includes(&segment);
+        }
     }
     let on_wire = length(bytes);
     if on_wire < frame.len() || on_wire > frame.len().saturating_mul(frame.len() + 1) {

@@ -165,10 +165,10 @@ impl Lab {
         self.change(&RuleChange::Partition(partition))
     }
 
-    /// Lets TCP connections between two groups of nodes open, but holds back their data until
+    /// Holds the replies of the TCP servers in two groups of nodes to the other group, until
     /// [`heal`](Self::heal). A client then needs a read timeout, not only one for connecting.
     ///
-    /// Other packets pass. The data arrives with its next retransmission after the end.
+    /// Requests, TLS handshakes and other packets pass. The replies arrive after the end.
     pub fn hang(
         &self,
         left: impl IntoIterator<Item = impl AsRef<str>>,
@@ -179,8 +179,8 @@ impl Lab {
         self.change(&network::hang(partition))
     }
 
-    /// Like [`hang`](Self::hang), but holds back only the data that `from` sends to `to`. If `from`
-    /// is a server, it gets the requests, and its clients get no replies.
+    /// Like [`hang`](Self::hang), but holds all data that `from` sends to `to`, whether as a
+    /// server or as a client.
     pub fn hang_one_way(
         &self,
         from: impl IntoIterator<Item = impl AsRef<str>>,

@@ -20,7 +20,7 @@ impl fmt::Display for Impairment {
             LossModel::Random(probability) => write_share(f, "loss", probability)?,
             chain => write!(f, " loss {chain}")?,
         }
-        if self.drops_data {
+        if self.hang.is_some() {
             f.write_str(" hang")?;
         }
         write_share(f, "duplicate", self.duplicate)?;

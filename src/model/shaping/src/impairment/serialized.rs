@@ -1,18 +1,19 @@
 //! Reads an [`Impairment`] from JSON, in every form that cluster objects and stored runs have.
 //!
-//! Each setting is written as a field of its own. Releases up to 0.8.0 wrote four of them inside
+//! Each setting is written as a field of its own. Releases up to 0.8.0 wrote five of them in
 //! other fields:
 //!
 //! | setting | stored as |
 //! |---|---|
 //! | `keep_order` | a `reorder` of 0% with a gap of 0 |
+//! | `hang` | `drops_data` |
 //! | `whole_segments` | a field of `duplicate` |
 //! | `deliveries` | a field of a managed `queue` |
 //! | `per_packet` | a `queue` of 2^32 − 1 packets, up to 0.7.0 |
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::{CorrelatedProbability, Impairment, Jitter, ReorderSettings};
+use super::{CorrelatedProbability, HeldData, Impairment, Jitter, ReorderSettings};
 use crate::queue::{QueueSettings, SerializedQueue};
 use crate::{
     AccessLink, DeliveryTimes, FlowDelaySpread, LossModel, QueueConfig, QueueSettingsError, Route,
@@ -36,6 +37,7 @@ pub(super) struct StoredImpairment {
     spread: Option<FlowDelaySpread>,
     #[serde(default)]
     loss: LossModel,
+    hang: Option<HeldData>,
     #[serde(default)]
     drops_data: bool,
     #[serde(default)]
@@ -111,7 +113,7 @@ impl TryFrom<StoredImpairment> for Impairment {
             jitter: stored.jitter,
             spread: stored.spread,
             loss: stored.loss,
-            drops_data: stored.drops_data,
+            hang: stored.hang.or(stored.drops_data.then_some(HeldData::OfAll)),
             duplicate: CorrelatedProbability {
                 probability: stored.duplicate.probability,
                 correlation: stored.duplicate.correlation,

@@ -68,6 +68,7 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
             }
         }
         self.set_uplink(now);
+        self.release_hanging(now);
         self.cut_due = (0..self.paths.len())
             .filter(|path| self.is_partitioned(*path))
             .map(|path| self.ordering_bounds[path].last_due.max(self.removed_due))
@@ -80,13 +81,13 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
         (self.heap.peek()?.due <= self.cut_due).then_some(self.cut_due)
     }
 
-    /// Returns `true` if any path loses all packets, or all data.
+    /// Returns `true` if any path loses all packets, or holds data.
     pub(crate) fn has_cut_paths(&self) -> bool {
         (0..self.paths.len()).any(|path| self.is_partitioned(path))
     }
 
     fn is_partitioned(&self, path: PathIndex) -> bool {
-        self.is_cut(path) || self.paths.impairment(path).drops_data
+        self.is_cut(path) || self.paths.impairment(path).hang.is_some()
     }
 
     fn is_cut(&self, path: PathIndex) -> bool {

@@ -5,7 +5,6 @@
 
 use super::path_state::PathStateIndex;
 use super::{ArrivingPacket, PacketScheduler, SchedulablePacket};
-use crate::frame_parser::SegmentContent;
 use crate::impairment_sampler::{ImpairmentSampler, PacketCopy, PacketOutcome, PacketTiming};
 use crate::monotonic_time::MonotonicTime;
 use crate::path_table::PathIndex;
@@ -34,14 +33,13 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
             }
             return;
         };
-        let impairment = &self.path_states[lane].impairment;
-        if impairment.drops_data
-            && let Some(SegmentContent::Data | SegmentContent::Closing) = flow.segment
-        {
-            self.counts.lost += 1;
-            return;
-        }
+        let passed = match path.zip(self.path_states[lane].impairment.hang) {
+            Some((path, hang)) => self.pass_hang(packet, path, hang),
+            None => Some(packet),
+        };
+        let Some(packet) = passed else { return };
 
+        let impairment = &self.path_states[lane].impairment;
         let frames = if impairment.hits_wire_packets() {
             packet.packet.separable_frames(self.framing.link_layer)
         } else {

@@ -14,7 +14,7 @@ use longhaul_core::sync::lock;
 use longhaul_netns::exec::SignalForwarder;
 use longhaul_netns::socket_relay::SenderPorts;
 use longhaul_network::intended::Rules;
-use longhaul_shaping::{Impairment, PortSide, ProtocolPorts, TransportProtocol};
+use longhaul_shaping::{HeldData, Impairment, PortSide, ProtocolPorts, TransportProtocol};
 use longhaul_tc::line::loopback::ServerAddress;
 use longhaul_tc::nftables::{Hook, Rule, Table, TableEdit, TableFamily, TableLifetime};
 use longhaul_tc::tcp_sockets::{TcpSocket, TcpSockets};
@@ -225,7 +225,9 @@ impl WrappedNetwork {
             let is_dropped = drops_open && socket.retransmissions >= DROPPED_RETRANSMISSIONS;
             let paths = impairments(statuses, exact_service_of(server));
             let is_cut = paths.iter().any(|path| path.expected_loss() >= 1.0)
-                || paths[usize::from(is_published)].drops_data;
+                || paths[usize::from(is_published)]
+                    .hang
+                    .is_some_and(|held| is_published || held == HeldData::OfAll);
             is_final && self.selection.selects(server) && (is_dropped || is_cut)
         })
     }

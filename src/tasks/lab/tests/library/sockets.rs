@@ -36,9 +36,9 @@ fn hanging_connection_opens_and_gets_its_data_after_heal() {
     skip_without_namespaces!();
     let lab = two_nodes(ms(5));
     let listener = lab.node("tokyo").tcp_listener(80).unwrap();
-    for is_one_way in [false, true] {
-        if is_one_way {
-            lab.hang_one_way(["tokyo"], ["paris"]).unwrap();
+    for holds_request in [false, true] {
+        if holds_request {
+            lab.hang_one_way(["paris"], ["tokyo"]).unwrap();
         } else {
             lab.hang(["tokyo"], ["paris"]).unwrap();
         }
@@ -47,7 +47,7 @@ fn hanging_connection_opens_and_gets_its_data_after_heal() {
         client.write_all(b"?").unwrap();
         server.write_all(b"!").unwrap();
 
-        for (stream, arrives) in [(&client, false), (&server, is_one_way)] {
+        for (stream, arrives) in [(&client, holds_request), (&server, !holds_request)] {
             let timeout = if arrives { TIMEOUT } else { ms(300) };
             stream.set_read_timeout(Some(timeout)).unwrap();
             let outcome = stream.peek(&mut [0]).map_err(|error| error.kind());

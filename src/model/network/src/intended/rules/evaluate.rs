@@ -57,12 +57,11 @@ impl Rules {
             if let Some(intent) = sender.intent(to) {
                 set_path(&mut row, scope, (from, to), &intent);
             }
-            let cuts: Vec<&PortFilter> = self
+            let cuts: Vec<_> = self
                 .lossy_cuts()
                 .filter(|cut| cut.paths.separates(scope, (from, to)))
-                .map(|cut| &cut.ports)
                 .collect();
-            if cuts.iter().copied().any(PortFilter::is_empty) {
+            if cuts.iter().any(|cut| cut.ports.is_empty()) {
                 row.cut(&scope.nodes, (from, to), base);
             } else if !cuts.is_empty() {
                 cut_ports(&mut row, scope, (from, to), &cuts);

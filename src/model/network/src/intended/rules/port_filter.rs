@@ -4,10 +4,12 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{NameScope, Rules};
+use super::{NameScope, ResolvedPartition, Rules};
 use crate::intended::resolved_rule::NodePair;
 use longhaul_core::units::Probability;
-use longhaul_shaping::{Impairment, PacketSelector, PathImpairments, Protocol, ProtocolPorts, Row};
+use longhaul_shaping::{
+    HeldData, Impairment, PacketSelector, PathImpairments, Protocol, ProtocolPorts, Row,
+};
 
 /// The default selects all packets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,8 +128,13 @@ pub(super) fn set_path(row: &mut Row, scope: &NameScope, ends: NodePair, intent:
     }
 }
 
-/// Makes a path lose the packets that any of the `filters` selects.
-pub(super) fn cut_ports(row: &mut Row, scope: &NameScope, ends: NodePair, filters: &[&PortFilter]) {
+/// Makes a path lose or hold the packets that any of the `cuts` selects.
+pub(super) fn cut_ports(
+    row: &mut Row,
+    scope: &NameScope,
+    ends: NodePair,
+    cuts: &[&ResolvedPartition],
+) {
     let to = ends.1;
     let protected: Vec<ProtocolPorts> = scope
         .protected
@@ -142,9 +149,9 @@ pub(super) fn cut_ports(row: &mut Row, scope: &NameScope, ends: NodePair, filter
             intent.ports.push((service, Impairment::default()));
         }
     }
-    let named = filters
+    let named = cuts
         .iter()
-        .flat_map(|filter| filter.only.iter().chain(&filter.except));
+        .flat_map(|cut| cut.ports.only.iter().chain(&cut.ports.except));
     intent.set_all_apart(&named.copied().collect::<Vec<_>>());
     let services = intent
         .ports
@@ -155,15 +162,22 @@ pub(super) fn cut_ports(row: &mut Row, scope: &NameScope, ends: NodePair, filter
         let is_protected = impairment.is_nothing()
             && service != ProtocolPorts::All
             && protected.contains(&service);
-        let mut cutting = filters.iter().filter(|filter| {
-            filter.selects(service) && (!is_protected || filter.only.contains(&service))
+        let cutting = cuts.iter().filter(|cut| {
+            cut.ports.selects(service) && (!is_protected || cut.ports.only.contains(&service))
         });
-        if cutting.clone().any(|filter| !filter.hang) {
+        if cutting.clone().any(|cut| !cut.ports.hang) {
             *impairment = Impairment::delay(impairment.delay)
                 .with_uplink(impairment.uplink)
                 .with_loss(Probability::ONE.into());
-        } else if cutting.next().is_some() {
-            impairment.drops_data = true;
+        } else {
+            let held = cutting.map(|cut| {
+                if cut.stated.one_way {
+                    HeldData::OfAll
+                } else {
+                    HeldData::OfServers
+                }
+            });
+            impairment.hang = held.chain(impairment.hang).max();
         }
     }
     set_path(row, scope, ends, &intent);

@@ -87,7 +87,7 @@ fn seeded_changes_of_servers_agree_with_model() {
                     (
                         actual.delay,
                         actual.expected_loss() > 0.5,
-                        actual.drops_data
+                        actual.hang.is_some()
                     ),
                     (
                         Delay::from_millis(delay),
