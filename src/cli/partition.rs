@@ -98,6 +98,9 @@ pub(super) struct HealArgs {
     /// States the default.
     #[arg(long = "all", hide = true, conflicts_with = "a")]
     _all: bool,
+    /// Ends no fault, but resets the closed connections of the enclosing lab that still hold data.
+    #[arg(long, hide = true, conflicts_with_all = ["a", "only"])]
+    abandoned: bool,
     /// End only the faults of these ports, such as 5432,udp:53
     ///
     /// Inside `longhaul wrap`, also of hosts, such as api.example.com:443.
@@ -235,6 +238,11 @@ fn exceptions(check: &PartitionCheck) -> impl Iterator<Item = Message> {
 
 /// Runs `longhaul heal`.
 pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
+    if args.abandoned {
+        longhaul_netns::find_running(None)?.reset_abandoned()?;
+        return Ok(ExitCode::SUCCESS);
+    }
+
     let partition = args
         .a
         .as_deref()

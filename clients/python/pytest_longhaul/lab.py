@@ -20,6 +20,16 @@ Ports = int | str | Iterable[int | str]
 
 LOG_TAIL_BYTES = 4000
 
+ENDS = {
+    "set": "set",
+    "partition": "heal",
+    "reject": "heal",
+    "kill": "restart",
+    "stop": "restart",
+    "pause": "resume",
+}
+"""The command that ends each kind of fault."""
+
 open_labs: list[Lab] = []
 """The labs that are checked after each test, whichever fixture opened them."""
 
@@ -42,10 +52,11 @@ class NeedsWrapError(LonghaulError):
 
 
 class Fault:
-    """A fault that is in effect. It lasts until `end()` or the end of its `with` block."""
+    """A fault that is in effect. It lasts until `end()`, or the end of its block or its test."""
 
-    def __init__(self, undo: Callable[[], object]) -> None:
+    def __init__(self, undo: Callable[[], object], *, needs_network: bool = False) -> None:
         self._undo: Callable[[], object] | None = undo
+        self._needs_network = needs_network
 
     def end(self) -> None:
         undo, self._undo = self._undo, None
@@ -82,6 +93,8 @@ class Lab:
         self._ports: dict[tuple[str, str, int], int] = {}
         self._faults: dict[object, list[str]] = {}
         self._caused: list[Fault] = []
+        self._before_test: tuple[list[Fault], int] | None = None
+        self._may_hold_data = False
         self._judged: frozenset[int] = frozenset()
         self._source = (file and os.path.realpath(file), options)
         self._reported: list[str] = []
@@ -249,7 +262,8 @@ class Lab:
         return []
 
     def _track(self, undo: Callable[[], object], *, needs_network: bool = False) -> Fault:
-        fault = Fault(undo)
+        fault = Fault(undo, needs_network=needs_network)
+        self._may_hold_data = True
         # A program may become ready only after the network's faults have ended.
         self._caused.insert(len(self._caused) if needs_network else 0, fault)
         return fault
@@ -259,6 +273,68 @@ class Lab:
         if self._holder is None:
             for fault in self._caused:
                 fault.end()
+
+    def _begin_test(self) -> None:
+        """Notes the faults so far, which belong to fixtures."""
+        self._before_test = (self._caused.copy(), len(self._status().get("faults", [])))
+
+    def _end_test(self) -> None:
+        """Ends the faults that began since `_begin_test`, whoever has caused them."""
+        __tracebackhide__ = True
+        before, self._before_test = self._before_test, None
+        if before is None:
+            return
+        earlier, count = before
+        own = [fault for fault in self._caused if fault not in earlier]
+        self._caused = earlier
+        for fault in own:
+            if not fault._needs_network:
+                fault.end()
+
+        records = self._status().get("faults", [])
+        self._may_hold_data |= len(records) > count
+        self._end_records(records, count, ["set", "heal"])
+        if of_programs := [fault for fault in own if fault._needs_network]:
+            for fault in of_programs:
+                fault.end()
+            records = self._status().get("faults", [])
+        self._end_records(records, count, ["resume", "restart"])
+        self._reset_abandoned()
+
+    def _end_records(self, records: list[dict[str, Any]], first: int, ends: list[str]) -> None:
+        """Ends the faults from number `first` on that one of the commands `ends` can end."""
+        __tracebackhide__ = True
+        for end in ends:
+            active = [
+                index
+                for index, record in enumerate(records)
+                if record["active"] and ENDS.get(record["command"]) == end
+            ]
+            if not active or active[-1] < first:
+                continue
+            if active[0] < first:
+                raise LonghaulError(
+                    f"the test has left `{records[active[-1]]['fault']}`, which cannot be ended "
+                    f"without the earlier `{records[active[0]]['fault']}`; end it in the test"
+                )
+            if end == "set":
+                self.call("set", "--clear")
+            elif end == "heal":
+                self.heal()
+            else:
+                states = ["paused"] if end == "resume" else ["killed", "stopped"]
+                for entry in self._programs():
+                    if entry["state"] in states:
+                        self.call("lab", end, entry["program"], f"--on={entry['node']}")
+
+    def _reset_abandoned(self) -> None:
+        """Keeps closed sockets from sending the data that a fault has lost.
+
+        This follows the end of the faults, so that the resets reach the servers.
+        """
+        is_running = self._holder is None or self in open_labs
+        if self._may_hold_data and is_running and not self._is_project:
+            self.call("heal", "--abandoned")
 
     def _cause(self, start: list[str], require_traffic: bool) -> Fault:
         """Starts a fault that lasts until the last of all equal faults has ended."""
@@ -295,9 +371,12 @@ class Lab:
     def _nodes_in_state(self, program: str, state: str) -> frozenset[str]:
         return frozenset(
             entry["node"]
-            for entry in json.loads(self.call("lab", "programs", "--json"))["programs"]
+            for entry in self._programs()
             if (entry["program"], entry["state"]) == (program, state)
         )
+
+    def _programs(self) -> Any:
+        return json.loads(self.call("lab", "programs", "--json"))["programs"]
 
     def call(self, *argv: str) -> str:
         """Runs any longhaul command on this lab, and returns its output."""
@@ -345,8 +424,7 @@ class Lab:
     def logs(self) -> dict[str, str]:
         """Returns the end of each program's output, and the errors of forwarded connections."""
         logs = {"forwarded ports": "\n".join(server.errors() for server in self._forwarders)}
-        listing = {} if self._is_project else json.loads(self.call("lab", "programs", "--json"))
-        for program in listing.get("programs", []):
+        for program in [] if self._is_project else self._programs():
             with contextlib.suppress(FileNotFoundError), open(program["log"], "rb") as log:
                 log.seek(max(0, log.seek(0, os.SEEK_END) - LOG_TAIL_BYTES))
                 title = f"{program['program']} on {program['node']}"

@@ -22,6 +22,9 @@ OPT_OUT = (
 OWN_LAB = pytest.StashKey[Lab]()
 """The lab that ends with a test."""
 
+USED_LABS = pytest.StashKey[list[Lab]]()
+"""The labs that were open when a test function began."""
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("longhaul")
@@ -118,16 +121,38 @@ def pytest_check_labs(item: pytest.Item) -> None:
             )
 
 
+@pytest.hookimpl(hookwrapper=True, specname="pytest_runtest_call")
+def pytest_limit_faults_to_test(item: pytest.Item) -> Generator[None, Any, None]:
+    """Ends the faults of a failed test before its fixtures clean up."""
+    item.stash[USED_LABS] = open_labs.copy()
+    for opened in open_labs:
+        # A lab that has ended reports that in its check.
+        with contextlib.suppress(LonghaulError):
+            opened._begin_test()
+    yield
+    for opened in open_labs:
+        try:
+            opened._end_test()
+        except LonghaulError as error:
+            new_warnings.append(str(error))
+
+
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_call(item: pytest.Item) -> None:
     """Fails a test that has passed although one of its labs was faulty."""
     for opened in open_labs:
+        opened._end_test()
         opened._check(is_final=opened is item.stash.get(OWN_LAB, None))
     _judge_evidence(item)
 
 
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_teardown(item: pytest.Item) -> None:
+    # Fixtures may have closed further sockets.
+    for opened in item.stash.get(USED_LABS, []):
+        with contextlib.suppress(LonghaulError):
+            opened._reset_abandoned()
+        opened._may_hold_data = False
     _judge_evidence(item)
 
 

@@ -107,6 +107,53 @@ def test_suite_on_a_node_uses_the_enclosing_lab(suite):
     suite.run(*on_node, sys.executable, "-m", "pytest", timeout=120).assert_outcomes(passed=2)
 
 
+def test_faults_end_with_their_test_whoever_caused_them(suite):
+    suite.makepyfile("""
+        import socket, subprocess, pytest
+
+        def ask(command):
+            with socket.create_connection(("db", 6379), 10) as db:
+                db.sendall(command + b"\\r\\n")
+                return db.recv(99)
+
+        @pytest.fixture
+        def cleans_up():
+            yield
+            assert ask(b"PING") == b"+PONG\\r\\n"
+
+        @pytest.mark.parametrize("command", ["partition db", "set db --loss 100%", "lab kill redis"])
+        @pytest.mark.parametrize("passes", [True, False])
+        def test_command(lab, cleans_up, command, passes):
+            lab.call(*command.split(), "--require-traffic=no")
+            assert passes
+
+        @pytest.fixture
+        def outage(lab):
+            with lab.reject("db"):
+                yield
+                pytest.raises(ConnectionRefusedError, ask, b"PING")
+
+        def test_fault_of_a_fixture_stays(lab, outage):
+            lab.partition("db", require_traffic=False)
+
+        def test_abandoned_write(lab):
+            with socket.create_connection(("db", 6379), 10) as db:
+                db.settimeout(3.5)
+                lab.partition("db")
+                db.sendall(b"INCR orders\\r\\n")
+                pytest.raises(TimeoutError, db.recv, 99)
+
+        def test_nothing_is_left_to_send(lab):
+            listing = subprocess.check_output(["ss", "-Htn", "state", "fin-wait-1"], text=True)
+            assert all(int(line.split()[1]) <= 1 for line in listing.splitlines())
+            assert ask(b"GET orders") == b"$-1\\r\\n"
+    """)
+    program = os.environ.get("LONGHAUL", "longhaul")
+    on_node = [program, "lab", "run", "lab.yaml", "--", program, "lab", "exec", "app", "--"]
+    result = suite.run(*on_node, sys.executable, "-m", "pytest", timeout=120)
+    result.assert_outcomes(passed=6, failed=3)
+
+
 def leftovers(folder):
     found = os.listdir(folder)
     for process in Path("/proc").glob("[0-9]*/"):

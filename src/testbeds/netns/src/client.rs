@@ -249,6 +249,14 @@ impl Lab {
         self.exchange(LabRequest::Info).map(|_| ())
     }
 
+    /// Resets the connections that programs have closed, and whose data would still be sent again.
+    pub fn reset_abandoned(&mut self) -> Result<(), TestbedError> {
+        match self.exchange(LabRequest::ResetAbandoned)? {
+            LabResponse::Done => Ok(()),
+            other => Err(unexpected(other)),
+        }
+    }
+
     pub fn gaps(&mut self) -> Result<Vec<longhaul_testbed::port::DelayGap>, TestbedError> {
         match self.exchange(LabRequest::Gaps)? {
             LabResponse::Gaps(gaps) => Ok(gaps),

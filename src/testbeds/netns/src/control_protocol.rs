@@ -38,6 +38,8 @@ pub(super) enum LabRequest<R = Value> {
     Fault(super::job_evidence::FaultNotice),
     /// List the servers that listen only on loopback addresses.
     LoopbackServers,
+    /// Reset the closed connections whose data has not been acknowledged.
+    ResetAbandoned,
     /// Forward `request` to the agent of `node`, and return its response.
     Relay {
         node: NodeIndex,

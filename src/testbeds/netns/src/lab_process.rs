@@ -436,6 +436,15 @@ impl NodeOperations for NodeNetworks<'_> {
         all
     }
 
+    fn reset_abandoned(&self) -> io::Result<()> {
+        for network in self.nodes.iter() {
+            run_in(network, || {
+                TcpSockets::open()?.reset(|socket| socket.is_closing && socket.unacknowledged > 0)
+            })?;
+        }
+        Ok(())
+    }
+
     fn agent_died(&self, node: NodeIndex) {
         std::thread::scope(|scope| {
             scope.spawn(|| {

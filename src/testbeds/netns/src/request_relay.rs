@@ -41,6 +41,7 @@ pub(super) trait NodeOperations {
     /// Clears the delays of a node whose agent has exited unexpectedly.
     fn agent_died(&self, node: NodeIndex);
     fn loopback_servers(&self) -> Vec<(NodeIndex, std::net::SocketAddr)>;
+    fn reset_abandoned(&self) -> io::Result<()>;
 }
 
 /// The sockets of a lab and its in-flight requests.
@@ -275,6 +276,14 @@ impl<'a> RequestRelay<'a> {
             LabRequest::LoopbackServers => {
                 LabResponse::LoopbackServers(self.host.loopback_servers())
             }
+            LabRequest::ResetAbandoned => match self.host.reset_abandoned() {
+                Ok(()) => LabResponse::Done,
+                Err(error) => LabResponse::Failed {
+                    message: format!(
+                        "cannot reset closed connections, which needs CONFIG_INET_DIAG_DESTROY: {error}"
+                    ),
+                },
+            },
             LabRequest::Relay { node, request } => {
                 match self.relay(client, line.id, node, &request, line.log) {
                     Ok(()) => return,
@@ -493,6 +502,10 @@ mod tests {
 
         fn loopback_servers(&self) -> Vec<(NodeIndex, std::net::SocketAddr)> {
             Vec::new()
+        }
+
+        fn reset_abandoned(&self) -> io::Result<()> {
+            Ok(())
         }
     }
 
