@@ -8,7 +8,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use clap::Args;
+use clap::{ArgGroup, Args};
 
 use super::hold::parse_stay;
 use super::job_options::JobCriteriaArgs;
@@ -25,10 +25,12 @@ use longhaul_core::child::unblocked;
 use longhaul_core::message::Message;
 use longhaul_core::remedy;
 use longhaul_core::storage::output_directory;
+use longhaul_core::units::{Delay, Rtt};
 use longhaul_experiment_kinds::programs::lab_supervisor::ProgramFileLifetime;
 use longhaul_jobs::ci::{
-    ComposeOptions, ComposeUnderTest, Job, JobConfig, JobFrontend, JobResults, LAB_LOGS,
-    LabUnderTest, assign_regions, check_program, lost_environment, remove_earlier,
+    CONTAINER_REGION, ComposeOptions, ComposeUnderTest, Job, JobConfig, JobFrontend, JobResults,
+    LAB_LOGS, LabUnderTest, MACHINE_REGION, assign_regions, check_program, lost_environment,
+    remove_earlier, uniform_network,
 };
 use longhaul_jobs::supervision::{SignalQueue, process_tree};
 use longhaul_matrix::DelayMatrix;
@@ -40,13 +42,15 @@ use longhaul_testbed::port::{BackendChoices, UnresolvedDelays};
 use longhaul_verify::LiveMeasurement;
 
 /// The options that have no meaning for a lab.
-const COMPOSE_OPTIONS: [&str; 12] = [
+const COMPOSE_OPTIONS: [&str; 14] = [
     "no_compose",
     "compose",
     "project",
     "profile",
     "build",
     "matrix",
+    "delay",
+    "rtt",
     "host_region",
     "default_region",
     "wait_timeout",
@@ -55,10 +59,15 @@ const COMPOSE_OPTIONS: [&str; 12] = [
     "volumes",
 ];
 
+/// Stands for the file in messages about a job that has none.
+const WITHOUT_MATRIX: &str = "the job without --matrix";
+
 /// Run a test against a Compose project or a lab, with delays.
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("network").args(["matrix", "lab"]))]
 #[command(after_help = "\
 Examples:
+  longhaul ci -- pytest                    # no delays; the tests cause faults
   longhaul ci --matrix regions.csv -- docker compose run --rm tests
   longhaul ci --matrix regions.csv --host-region eu-west -- make test
   longhaul ci --lab lab.yaml --on paris -- ping -c 1 tokyo
@@ -88,19 +97,25 @@ pub(super) struct CiArgs {
     #[arg(long)]
     build: bool,
     /// Delay matrix between the services, or between the regions in their `longhaul.region` labels
-    #[arg(long, value_name = "FILE", required_unless_present = "lab")]
+    #[arg(long, value_name = "FILE")]
     matrix: Option<PathBuf>,
+    /// One-way delay between all containers and this machine, in place of --matrix [default: 0ms]
+    #[arg(long, value_name = "TIME", conflicts_with = "matrix")]
+    delay: Option<Delay>,
+    /// Like --delay, but as the round-trip time
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["matrix", "delay"])]
+    rtt: Option<Rtt>,
     /// Start a lab from this matrix or lab file, instead of a Compose project
     #[arg(long, value_name = "FILE", conflicts_with_all = COMPOSE_OPTIONS)]
     lab: Option<PathBuf>,
     /// Run the command on this node of the lab [default: on this machine]
-    #[arg(long, value_name = "NODE", conflicts_with = "matrix")]
+    #[arg(long, value_name = "NODE", requires = "lab", conflicts_with_all = COMPOSE_OPTIONS)]
     on: Option<String>,
     /// Let the lab's nodes reach networks outside the lab
-    #[arg(long, conflicts_with = "matrix")]
+    #[arg(long, requires = "lab", conflicts_with_all = COMPOSE_OPTIONS)]
     outside: bool,
     /// File of delay changes over time, to replay while the command runs
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", requires = "network")]
     timeline: Option<PathBuf>,
     /// Delay this machine's traffic to the containers as if it were in this region; use `none` for
     /// no delay
@@ -182,13 +197,14 @@ fn files_line(folder: &Path) -> Message {
 /// Sets up, runs and cleans up the job, and returns the exit code.
 fn run_job(args: &CiArgs, results: &mut JobResults) -> anyhow::Result<u8> {
     let file = args.lab.as_ref().or(args.matrix.as_ref());
-    let file = file.context("no delay matrix was given; use --matrix or --lab")?;
-    ensure!(
-        file.exists(),
-        "{}: there is no such file{}",
-        file.display(),
-        remedy::missing_file_suffix(file)
-    );
+    if let Some(file) = file {
+        ensure!(
+            file.exists(),
+            "{}: there is no such file{}",
+            file.display(),
+            remedy::missing_file_suffix(file)
+        );
+    }
     if let Some(warning) = lost_environment() {
         output::eprint([Message::warning(&warning)]);
         results.warnings.push(warning);
@@ -198,14 +214,13 @@ fn run_job(args: &CiArgs, results: &mut JobResults) -> anyhow::Result<u8> {
         .timeline
         .as_ref()
         .map(|file| file.display().to_string());
-    let input = MatrixInputArgs::from_source(
-        MatrixSource::from_file(file.clone(), args.split.clone()),
-        args.sharing,
-    );
-    if args.lab.is_some() {
-        run_in_lab(args, input, results)
-    } else {
-        run_in_project(args, &input, results)
+    let input = file.map(|file| {
+        let source = MatrixSource::from_file(file.clone(), args.split.clone());
+        MatrixInputArgs::from_source(source, args.sharing)
+    });
+    match input {
+        Some(input) if args.lab.is_some() => run_in_lab(args, input, results),
+        input => run_in_project(args, input.as_ref(), results),
     }
 }
 
@@ -215,7 +230,7 @@ fn run_in_lab(
     results: &mut JobResults,
 ) -> anyhow::Result<u8> {
     results.lab = Some(input.source_name());
-    let config = read_config(args, &input, input.for_lab()?, None)?;
+    let config = read_config(args, input.source_name(), input.for_lab()?, None)?;
     let setup = LabSetupArgs::new(input, args.outside);
     let (lab, _, notes) = bring_up(
         &setup,
@@ -241,7 +256,7 @@ fn run_in_lab(
 
 fn run_in_project(
     args: &CiArgs,
-    input: &MatrixInputArgs,
+    input: Option<&MatrixInputArgs>,
     results: &mut JobResults,
 ) -> anyhow::Result<u8> {
     let socket = JobSocket::create().context("cannot create the job's socket")?;
@@ -253,6 +268,11 @@ fn run_in_project(
     };
     let has_no_file =
         args.no_compose || (files.are_absent() && args.profile.is_empty() && !args.build);
+    ensure!(
+        input.is_some() || !has_no_file || args.no_compose,
+        "this folder has no Compose file; name one with --compose, add --no-compose if the test \
+         starts its own containers, or start a lab with --lab"
+    );
     let mut compose = if has_no_file {
         output::eprint([Message::note(
             "without a Compose file, only the containers that the test starts are delayed",
@@ -262,17 +282,27 @@ fn run_in_project(
         ComposeCli::find(&files)?
     };
     results.project = Some(compose.project.clone());
+    let region = |given: &Option<String>, default: &str| {
+        given
+            .clone()
+            .or_else(|| input.is_none().then(|| default.to_owned()))
+    };
+    let host_region = region(&args.host_region, MACHINE_REGION);
+    let default_region = region(&args.default_region, CONTAINER_REGION);
     let nodes = assign_regions(
         &mut compose.services,
-        args.host_region.as_deref(),
-        args.default_region.as_deref(),
+        host_region.as_deref(),
+        default_region.as_deref(),
     )?;
     let has_regions = has_no_file || nodes.iter().any(|node| node.region.is_some());
     let with_regions = has_regions.then_some(&nodes[..]);
-    let table = input.table_for(with_regions)?;
-    LabSettings::default().check(&table, &input.source_name())?;
+    let (table, place) = match input {
+        Some(input) => (input.table_for(with_regions)?, input.source_name()),
+        None => (without_matrix(args, &nodes)?, WITHOUT_MATRIX.to_owned()),
+    };
+    LabSettings::default().check(&table, &place)?;
     super::apply_and_clear::note_programs(&table);
-    let config = read_config(args, input, table.unshared(), with_regions)?;
+    let config = read_config(args, place, table.unshared(), with_regions)?;
     let console = CiConsole::new(args)?;
     let mut region_notes = BTreeSet::new();
     for delays in config.all_delays() {
@@ -280,8 +310,8 @@ fn run_in_project(
     }
     output::eprint(region_notes);
     let options = ComposeOptions {
-        host_region: args.host_region.clone(),
-        default_region: args.default_region.clone(),
+        host_region,
+        default_region,
         user: args.user.clone(),
         build: args.build,
         keep: args.keep,
@@ -292,16 +322,28 @@ fn run_in_project(
     Ok(Job::new(&config, &mut subject, &console, results).run()?)
 }
 
+/// Returns the network with the delay of the options between all `nodes`.
+fn without_matrix(args: &CiArgs, nodes: &[LookupNode]) -> anyhow::Result<IntendedNetwork> {
+    ensure!(
+        args.split.without_tables().is_none(),
+        "--split-rtt and --rows describe a table; add --matrix, or use --rtt"
+    );
+    args.split.check_used()?;
+    args.sharing.note_if_unused(false);
+    let delay = args.delay.or(args.rtt.map(|rtt| rtt.split_evenly().1));
+    Ok(uniform_network(nodes, delay.unwrap_or(Delay::ZERO))?)
+}
+
 /// Reads the delays and the timeline, whose rules may name the services and regions of `nodes`.
 fn read_config(
     args: &CiArgs,
-    input: &MatrixInputArgs,
+    place: String,
     table: IntendedNetwork,
     nodes: Option<&[LookupNode]>,
 ) -> anyhow::Result<JobConfig> {
     let delays = UnresolvedDelays {
         table,
-        place: input.source_name(),
+        place,
         backends: BackendChoices::default(),
     };
     let timeline = args.timeline.clone().map(|file| {

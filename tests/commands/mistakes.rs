@@ -89,6 +89,7 @@ fn wrong_commands_and_arguments() {
         ("status mine", "--name"),
         ("status --hosts a b", "commas"),
         ("ci --matrix net.csv make test", "put `--`"),
+        ("ci --on a -- true", "--lab"),
         ("lab exec mine a -- true", "one node … --name"),
         ("lab exec -it a -- sh", "leave it out"),
         ("run -- ping a", "`longhaul wrap`"),

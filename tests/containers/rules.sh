@@ -35,6 +35,23 @@ ci 0 --require-traffic=no --user nobody --host-region eu --timeline day.yaml --t
 said 'probes show that 2 paths'
 said '`sidecar` has no network of its own'
 
+# Without a matrix, all containers and the machine are nodes, with or without a label.
+cat > plain.yaml <<END
+x-idle: &idle {image: "busybox:1", command: [/bin/busybox, sleep, "1000"], stop_signal: SIGKILL}
+services:
+  web: {<<: *idle, labels: {longhaul.region: eu}}
+  cache: *idle
+END
+plain() { "$LONGHAUL" ci --compose plain.yaml --project plain --tolerance 0%,30ms --timeout 1m "$@"; }
+reach='cache=$(docker inspect --format "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}" "$(docker ps --quiet --filter name=plain.cache)")'
+plain -- bash -exc "$reach"'
+    ping -c 1 "$cache"
+    ./longhaul partition host cache
+    ping -c 1 -W 1 "$cache" | grep "100% packet loss"'
+plain --rtt 300ms -- bash -exc "$reach"'
+    until ping -c 1 "$cache" | grep "time=3[0-9][0-9] "; do :; done
+    until docker exec "$(docker ps --quiet --filter name=plain.web)" /bin/busybox ping -c 1 "$cache" | grep "time=3[0-9][0-9]\."; do :; done'
+
 # A user that `ci` was not given is refused.
 ci 2 --host-region eu -- runuser --user nobody -- ./longhaul partition us
 said 'this user may not change'

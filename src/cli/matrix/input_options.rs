@@ -302,7 +302,7 @@ impl SplitRtt {
     }
 
     /// Fails if an option applied to none of the files that were read.
-    pub(super) fn check_used(&self) -> anyhow::Result<()> {
+    pub(in crate::cli) fn check_used(&self) -> anyhow::Result<()> {
         self.sheet.check_used()?;
         self.check_selection_used()
     }

@@ -281,12 +281,14 @@ subjects:
       --timeout: takes time; see tests
       --interval --seed --ipv6: changes only the probes, as for `verify`
     elsewhere:
-      --compose --no-compose --matrix --default-region --profile --build --wait-timeout --keep --volumes: acts on containers
+      --compose --no-compose --matrix --delay --rtt --default-region --profile --build --wait-timeout --keep --volumes: acts on containers
     samples:
       - --lab=abc.csv
       - --lab=abc-rtt.csv --split-rtt=halves
       - --lab=links.yaml --unshared
       - --matrix=abc.csv
+      - --delay=5ms
+      - --rtt=10ms
       - --timeline=ab-trace.csv
       - --default-region=eu-west
       - --profile=extra

@@ -195,9 +195,9 @@ impl ProjectNodes {
             Some(node) => Err(TestbedError::new(
                 ErrorKind::Unsupported,
                 format!(
-                    "--host-region: this machine has no address in any network of `{}` (typical \
-                     of rootless engines), so traffic through published ports cannot be \
-                     identified; run the test in a container that has a region",
+                    "this machine has no address in any network of `{}` (typical of rootless \
+                     engines), so traffic through published ports cannot be identified; run the \
+                     test in a container, with `--host-region none`",
                     node.node.name
                 ),
             )),

@@ -12,6 +12,7 @@ mod preparation;
 mod results;
 mod sudo;
 mod timeline;
+mod uniform_network;
 
 use std::ffi::OsString;
 use std::process::Command;
@@ -24,6 +25,9 @@ pub use self::lab_system::{LAB_LOGS, LabUnderTest};
 pub use self::preparation::{assign_regions, check_program};
 pub use self::results::{JobResults, remove_earlier};
 pub use self::sudo::lost_environment;
+pub use self::uniform_network::{
+    CONTAINER_REGION, MACHINE_REGION, UniformNetworkError, uniform_network,
+};
 
 use longhaul_compose::{ProjectReadiness, RepeatedRun};
 use longhaul_core::message::Message;
