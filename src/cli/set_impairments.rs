@@ -194,15 +194,7 @@ fn check_link_sharing(testbed: &mut ConnectedTestbed) -> anyhow::Result<()> {
 }
 
 fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    let changes = match args.tag {
-        None => args.changes()?,
-        Some(tag) if args.clear => vec![RuleChange::RemoveTagged(tag)],
-        Some(tag) => args
-            .changes()?
-            .into_iter()
-            .map(|change| RuleChange::Tagged(tag, change.into()))
-            .collect(),
-    };
+    let changes = tagged_changes(args)?;
     let mut testbed = args.target.connect_to_change()?;
     ensure!(
         !args.lacks_names() || is_wrapper(testbed.nodes()),
@@ -298,6 +290,18 @@ fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     );
     output::summarize(out, leaks.is_empty(), messages)?;
     Ok(code)
+}
+
+fn tagged_changes(args: &SetArgs) -> anyhow::Result<Vec<RuleChange>> {
+    Ok(match args.tag {
+        None => args.changes()?,
+        Some(tag) if args.clear => vec![RuleChange::RemoveTagged(tag)],
+        Some(tag) => args
+            .changes()?
+            .into_iter()
+            .map(|change| RuleChange::Tagged(tag, change.into()))
+            .collect(),
+    })
 }
 
 /// Says when a change takes effect whose nodes are all away.

@@ -340,7 +340,7 @@ fn all_kinds() -> Vec<Impairment> {
             (path.jitter, path.loss) = (jitter(custom_table(1)), states);
         }),
         modified(delay.clone(), &|path| {
-            path.corrupt = CorrelatedProbability::new(good_loss)
+            path.corrupt = CorrelatedProbability::new(good_loss);
         }),
         modified(delay.clone(), &|path| path.reorder = reorder),
         modified(delay.clone(), &|path| path.rate = rate),

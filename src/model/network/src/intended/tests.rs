@@ -125,10 +125,6 @@ fn loss_models_replace_each_other() {
     assert_eq!(paths[4], "b1>a1 20ms loss in bursts 1% 10% 50% 0%");
 }
 
-fn notes(rules: &str) -> Vec<String> {
-    load(&format!("{HEAD}{rules}"), &[]).unwrap().notes()
-}
-
 #[test]
 fn applies_absolute_and_relative_delays() {
     let rules = "defaults: {delay: +1ms}\npaths:\n  - {from: a1, delay: 7ms}\n  - {from: a2, delay: -5ms}\n";

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::link_rules::routes;
-use super::port_filter::{PortFilter, cut_ports, exempt_services, is_covered, set_path};
+use super::port_filter::{cut_ports, exempt_services, is_covered, set_path};
 use super::profiles;
 use super::{NameScope, PathSetting, Rules, SettingEffect, signed};
 use crate::intended::impairment_builder::{FieldSourceLocation, ImpairmentBuilder};

@@ -52,7 +52,7 @@ impl LinkSet {
 
     /// Records a failure or repair in this set of failures. A link is down as long as it or one of
     /// its ends is.
-    pub(super) fn record(&mut self, named: &Self, state: LinkState) {
+    pub(in crate::intended) fn record(&mut self, named: &Self, state: LinkState) {
         for (failed, names) in [
             (&mut self.links, &named.links),
             (&mut self.ends, &named.ends),

@@ -61,13 +61,14 @@ impl Sender {
 
     fn offer(&mut self, start: Sequence, flags: u8, data: &[u8]) -> Vec<u8> {
         let length = u16::try_from(40 + data.len()).unwrap().to_be_bytes();
+        let ports = self.ports.map(u16::to_be_bytes);
         let frame = [
             &[0; OFFLOAD_HEADER][..],
             &[2; 12],
             &[8, 0, 0x45, 0],
             &length,
             &[0, 0, 0x40, 0, 64, 6, 0, 0, 10, 1, 2, 3, 10, 4, 5, 6],
-            self.ports.map(u16::to_be_bytes).as_flattened(),
+            ports.as_flattened(),
             &start.0.to_be_bytes(),
             &self.received.to_be_bytes(),
             &[0x50, flags, 0, 0, 0, 0, 0, 0],
