@@ -32,8 +32,8 @@ pub(super) struct HangingConnection<T> {
     is_client: bool,
     handshake: ServerHandshake,
     held: Vec<ArrivingPacket<T>>,
-    /// The end of the held data.
-    end: Option<Sequence>,
+    /// The start and the end of the held data.
+    range: Option<(Sequence, Sequence)>,
 }
 
 enum Decision {
@@ -45,12 +45,14 @@ enum Decision {
 impl<T> HangingConnection<T> {
     fn decide(&mut self, segment: &TcpSegment<'_>) -> Decision {
         let is_spared = self.is_client && self.hang == HeldData::OfServers;
-        if is_spared || segment.opens() || self.handshake.includes(segment) {
+        let (start, end) = self.range.unzip();
+        let is_first = start.is_none_or(|start| segment.start.since(start).is_none());
+        if is_spared || segment.opens() || is_first && self.handshake.includes(segment) {
             Decision::Pass
-        } else if self.end.and_then(|end| end.since(segment.end())).is_some() {
+        } else if end.and_then(|end| end.since(segment.end())).is_some() {
             Decision::Drop
         } else {
-            self.end = Some(segment.end());
+            self.range = Some((start.unwrap_or(segment.start), segment.end()));
             Decision::Hold
         }
     }
@@ -107,7 +109,7 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
                 },
                 handshake: ServerHandshake::default(),
                 held: Vec::new(),
-                end: None,
+                range: None,
             });
         let is_recorded = self.hanging.len() < MAX_CONNECTIONS;
         let has_room = self.bytes + self.bytes_on_links + packet.size <= self.memory_limit / 2;

@@ -154,11 +154,13 @@ fn network() -> (NameScope, Vec<Row>) {
 #[test]
 fn last_end_of_an_equal_rule_wins() {
     let (scope, base) = network();
-    let on_link = |fields, state| rule(["*"; 2], false, fields).for_link("ab", None, state);
-    let failed = Some(LinkState::Failed);
+    let on_link = |state| PathRule::everywhere().for_link("ab", None, state);
+    let mut slow = on_link(None);
+    slow.set(RuleField::named("delay").unwrap(), "60ms")
+        .unwrap();
     for rule in [
-        on_link("delay=60ms", None),
-        on_link("", failed),
+        slow,
+        on_link(Some(LinkState::Failed)),
         PathRule::for_ends("a", LinkState::Failed),
     ] {
         for first in [None, Some(Expiry(9_000))] {
@@ -169,7 +171,9 @@ fn last_end_of_an_equal_rule_wins() {
                     until,
                     is_standalone: false,
                 };
-                rules.record(&change, &scope, &Regions::default(), &base).unwrap();
+                rules
+                    .record(&change, &scope, &Regions::default(), &base)
+                    .unwrap();
                 assert_ne!(rules.rows(&scope, &base), base);
             }
             rules.expire(Expiry(2_000), None);
