@@ -36,7 +36,10 @@ fn check_paths(layout: Layout, count: usize, first_addresses: &[&str]) {
         }
         site.assert_pairs(&delayed);
 
-        site.run(&format!("partition h2 --hosts {hosts}"), 0);
+        // The kernel with netem has no nftables for interfaces, so multicast crosses the partition.
+        let leaks = is_user_mode_linux();
+        let printed = site.run(&format!("partition h2 --hosts {hosts}"), leaks.into());
+        assert_eq!(printed.contains("FAIL: on `h2`, multicast"), leaks);
         site.assert_pairs(&[(0, 1, CUT), (0, last, APPLIED_MS), (1, last, CUT)]);
         assert!(!site.reaches_ssh_port(last, 1));
         if !ssh_passes_h1(layout) {

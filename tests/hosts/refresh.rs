@@ -268,7 +268,7 @@ fn host_that_joins_a_region_shares_its_fault() {
     in_own_namespaces(|| {
         let site = Site::new(Layout::Flat, 3);
         site.fixture
-            .write("regions.csv", ",eu,us\neu,5,50\nus,50,5\n");
+            .write("regions.csv", "# kind: one-way\n,eu,us\neu,5,50\nus,50,5\n");
         let inventory = "apiVersion: longhaul/v1\ntestbed: edge\nhosts:\n\
                          - {name: h1, region: eu}\n- {name: h2, region: us}\n";
         let refresh = "apply --hosts edge.yaml regions.csv --for 10m --refresh";
@@ -281,7 +281,10 @@ fn host_that_joins_a_region_shares_its_fault() {
         site.run(refresh, 0);
         site.assert_triangle([CUT, CUT, 10.0]);
 
-        site.fixture.write("edge.yaml", &grown.replace("h2, region: us", "h2, region: eu"));
+        site.fixture.write(
+            "edge.yaml",
+            &grown.replace("h2, region: us", "h2, region: eu"),
+        );
         site.run(refresh, 0);
         site.assert_triangle([10.0, CUT, CUT]);
 

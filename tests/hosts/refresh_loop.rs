@@ -6,6 +6,7 @@ use std::fmt::Write;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
+use std::process::Command;
 
 use longhaul_core::random::fnv1a;
 
@@ -396,7 +397,7 @@ impl Loop {
             }
         }
         if !installed.is_empty() {
-            let version = env!("CARGO_PKG_VERSION");
+            let version = own_version();
             expected.push(format!(
                 "note: installed the agent {version} on {}",
                 installed.join(", ")
@@ -509,6 +510,13 @@ fn run_loop(seed: u64, rounds: usize, released: Option<&Path>) {
             && late.file_bytes <= early.file_bytes + 1_024,
         "{figures}"
     );
+}
+
+/// Returns the version of the program under test, with its commit.
+fn own_version() -> String {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_longhaul"));
+    let printed = String::from_utf8(command.arg("-V").output().unwrap().stdout).unwrap();
+    printed.trim().replace("longhaul ", "")
 }
 
 #[test]

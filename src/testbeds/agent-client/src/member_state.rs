@@ -267,7 +267,7 @@ impl HostTestbed {
             is_addition: !members.purpose.replaces_network()
                 || self.recovery.is_repairing
                 || intent.differs_from_base(),
-            membership: (!is_dry_run).then(|| self.membership(members, node, intent.row())),
+            membership: (!is_dry_run).then(|| self.membership(members, node, intent.base())),
             ..members.layout.settings(node)
         };
         if settings.interfaces.is_empty()
@@ -285,8 +285,8 @@ impl HostTestbed {
         Some(settings)
     }
 
-    /// Returns the members that `node` keeps with `row`.
-    fn membership(&self, members: &MemberState, node: NodeIndex, row: &Row) -> Membership {
+    /// Returns the members that `node` keeps with `base`. A rule keeps no host in the network.
+    fn membership(&self, members: &MemberState, node: NodeIndex, base: &Row) -> Membership {
         let stored = members.stored[node].as_ref();
         let is_network = members.purpose.replaces_network();
         let is_list = self.starter.inventory.is_name_list();
@@ -336,8 +336,11 @@ impl HostTestbed {
                     .is_none_or(|end| SystemTime::now() < end.time())
             })
             .map(|member| {
-                let is_left_out =
-                    is_network && !member.node.addresses().any(|address| impairs(row, address));
+                let is_left_out = is_network
+                    && !member
+                        .node
+                        .addresses()
+                        .any(|address| impairs(base, address));
                 if !is_left_out {
                     return member.clone();
                 }

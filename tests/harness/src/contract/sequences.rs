@@ -100,6 +100,8 @@ struct Model {
     stopped: Option<usize>,
     /// True if the stopped node has missed a `heal` of its cut.
     has_missed_heal: bool,
+    /// True if the stopped node has missed a `set --clear` of its rule.
+    has_missed_clear: bool,
 }
 
 impl Model {
@@ -261,10 +263,7 @@ impl Sequence<'_> {
                     .set_ms
                     .extend(paths.into_iter().map(|path| (path, delay)));
             }
-            Step::Reset => {
-                self.run("set --clear");
-                self.model.set_ms.clear();
-            }
+            Step::Reset => self.clear_rules(),
             Step::Partition => self.partition(),
             Step::HealOne => {
                 let (sides, paths) = self.model.partitions.pop_first().expect("a partition");
@@ -303,19 +302,30 @@ impl Sequence<'_> {
                 self.history.push(format!("(node {node} starts)"));
                 self.mesh.set_running(node, true);
                 self.model.has_missed_heal = false;
+                self.model.has_missed_clear = false;
                 self.wait_for_status(|_| true);
             }
         }
     }
 
-    /// Runs a `heal` command. It fails if it cannot reach the sender of one of its `paths`.
     fn heal(&mut self, command: &str, paths: &BTreeSet<Path>) {
-        let (code, output) = self.start(command).finish();
         self.model.has_missed_heal |= paths
             .iter()
             .any(|(from, _)| self.model.stopped == Some(*from));
-        let expected =
-            i32::from(self.model.has_missed_heal && self.mesh.stopped_nodes_may_hold_cuts());
+        self.undo(command, self.model.has_missed_heal);
+    }
+
+    fn clear_rules(&mut self) {
+        self.model.has_missed_clear |= std::mem::take(&mut self.model.set_ms)
+            .into_keys()
+            .any(|(from, _)| self.model.stopped == Some(from));
+        self.undo("set --clear", self.model.has_missed_clear);
+    }
+
+    /// Runs a command that ends rules. It fails if it cannot reach one of their senders.
+    fn undo(&mut self, command: &str, misses_sender: bool) {
+        let (code, output) = self.start(command).finish();
+        let expected = i32::from(misses_sender && self.mesh.stopped_nodes_may_hold_cuts());
         assert_eq!(code, expected, "{}\n{output}", self.history.join("\n"));
     }
 

@@ -129,7 +129,7 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
         passed
     }
 
-    /// Sends the held data of the connections whose path no longer hangs as before.
+    /// Sends the held data of each connection whose path has another kind of hang, or none.
     pub(super) fn release_hanging(&mut self, now: MonotonicTime) {
         for (key, connection) in take(&mut self.hanging) {
             let path = self.paths.lookup(&connection.flow);

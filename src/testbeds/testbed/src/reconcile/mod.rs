@@ -101,7 +101,7 @@ impl ObservedNode {
         known.map_or_else(|| base.clone(), |known| known.readdress(base, &named.nodes))
     }
 
-    /// Returns `true` if the node impairs an address that one of `nodes` no longer has.
+    /// Returns `true` if the node impairs a former address of one of `nodes`.
     pub(crate) fn has_old_address_of(&self, nodes: &[Node]) -> bool {
         let row = self.status.row();
         self.membership()
