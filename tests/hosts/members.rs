@@ -144,7 +144,10 @@ fn clear_names_a_host_that_holds_a_part_of_the_rule() {
         site.run("set h1 h3 --rtt 200ms --hosts h1,h2,h3", 0);
         site.fixture.go_offline(2);
         for _ in 0..2 {
-            assert_line(&site.run("set --clear --hosts h1,h2,h3", 1), &["h3 may still"]);
+            assert_line(
+                &site.run("set --clear --hosts h1,h2,h3", 1),
+                &["h3 may still"],
+            );
         }
         site.fixture.come_online(2);
         site.run("set --clear --hosts h1,h2,h3", 0);

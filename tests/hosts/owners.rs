@@ -52,7 +52,8 @@ fn kept_matrix_is_not_replaced() {
         assert_eq!(site.run(CRON, 0), "");
         assert_eq!(node_status(&site, "h1,h2")["owner"], owner);
 
-        site.fixture.write("copy.csv", &fs::read_to_string(&file).unwrap());
+        site.fixture
+            .write("copy.csv", &fs::read_to_string(&file).unwrap());
         site.run("apply copy.csv --for 10m --hosts h1,h2", 0);
         assert_eq!(node_status(&site, "h1,h2")["owner"], owner);
 

@@ -97,7 +97,10 @@ impl Rules {
 
     /// Returns the hosts to which `set` rules are confined.
     pub fn hosts_of_settings(&self) -> BTreeSet<&NodeName> {
-        let lists = self.settings.iter().filter_map(|it| it.paths.among.as_ref());
+        let lists = self
+            .settings
+            .iter()
+            .filter_map(|it| it.paths.among.as_ref());
         lists.flatten().collect()
     }
 
@@ -115,7 +118,9 @@ impl Rules {
         });
         let descriptions = settings.map(|setting| {
             let PathSelection { from, to, .. } = &setting.paths;
-            let only = setting.service.map_or_default(|own| format!(" --only {own}"));
+            let only = setting
+                .service
+                .map_or_default(|own| format!(" --only {own}"));
             let command = format!("longhaul set '{from}' '{to}'{only} --clear");
             let text = format!("the rule `{setting}` stays until `{command}`");
             OneLine(text).to_string()

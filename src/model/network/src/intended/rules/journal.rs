@@ -203,7 +203,10 @@ impl Rules {
             mut uncleared,
             awaited,
             ..
-        } = self.journal.take().unwrap_or_else(|| Journal::new(holder.clone()));
+        } = self
+            .journal
+            .take()
+            .unwrap_or_else(|| Journal::new(holder.clone()));
         for peers in [&mut unhealed, &mut uncleared] {
             peers.retain(|name| !present.contains_key(name));
         }

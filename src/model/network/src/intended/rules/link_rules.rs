@@ -77,7 +77,8 @@ impl LinkRules {
             // The last end of an equal rule wins, but changes of the delay add up.
             if !is_relative(&fields) {
                 self.changes.retain(|LinkSetting(old)| *old != fields);
-                self.temporary.retain(|(LinkSetting(old), _)| *old != fields);
+                self.temporary
+                    .retain(|(LinkSetting(old), _)| *old != fields);
             }
             self.temporary.push((LinkSetting(fields), until));
         }

@@ -46,7 +46,8 @@ pub(super) enum SettingEffect {
 impl PathSetting {
     /// Returns `true` if the two differ at most in their ends.
     pub(super) fn is_same(&self, other: &Self) -> bool {
-        let is_symmetric = self.paths.both_ways && !matches!(self.effect, SettingEffect::Profile(_));
+        let is_symmetric =
+            self.paths.both_ways && !matches!(self.effect, SettingEffect::Profile(_));
         let swapped = PathSelection {
             from: other.paths.to.clone(),
             to: other.paths.from.clone(),

@@ -1,3 +1,5 @@
+//! Tests of the data that a hanging path passes, holds and releases.
+
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;

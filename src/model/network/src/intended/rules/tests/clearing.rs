@@ -75,7 +75,10 @@ fn last_end_of_an_equal_rule_wins() {
         assert!(rules.is_empty(), "{first}");
     }
 
-    let swapped = ["db cache both delay=7ms", "cache db both delay=7ms until=2000"];
+    let swapped = [
+        "db cache both delay=7ms",
+        "cache db both delay=7ms until=2000",
+    ];
     assert_eq!(after(&swapped).settings.len(), 1);
 
     let mut rules = after(&["db cache delay=9ms", "db cache delay=7ms until=2000"]);
@@ -137,7 +140,11 @@ fn fault_on_a_region_follows_a_host_that_moves() {
     let before = scope(&ALL);
     let mut rules = Rules::default();
     rules.begin_change(&before.members[0].name, &before, &BTreeMap::new(), true, 1);
-    record(&mut rules, &RuleChange::Partition(partition("eu", Some("us"), false))).unwrap();
+    record(
+        &mut rules,
+        &RuleChange::Partition(partition("eu", Some("us"), false)),
+    )
+    .unwrap();
     let cut = rules.cut_paths(&before);
 
     let renamed = |regions: [Option<&str>; 5]| {
@@ -146,7 +153,9 @@ fn fault_on_a_region_follows_a_host_that_moves() {
             member.region = region.map(str::to_owned);
         }
         let mut rules = rules.clone();
-        rules.rename(&Vec::from_iter(before.members.iter().cloned().zip(now.members.clone())));
+        rules.rename(&Vec::from_iter(
+            before.members.iter().cloned().zip(now.members.clone()),
+        ));
         rules.cut_paths(&now)
     };
     let moved = renamed(["eu", "us", "us", "us", "eu"].map(Some));
