@@ -33,7 +33,6 @@ use longhaul_testbed::port::{
 use longhaul_testbed::real_delays::RealDelays;
 use longhaul_testbed::{Testbed, TestbedError, backends_in_words};
 use longhaul_verify::apply_intended;
-use longhaul_verify::judgement::queue_note;
 
 /// Apply a delay matrix to a lab, hosts, containers or a cluster.
 #[derive(Debug, Args)]
@@ -182,6 +181,7 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let note = claim(&mut testbed, "apply", matrix, stay.is_some())?;
     RealDelays::record(&mut testbed)?;
     let changes = testbed.changes_to(&rows)?;
+    testbed.fit_tcp_buffers(&intended)?;
     let outcome = apply_intended(testbed.testbed(), &intended, &choices)
         .map_err(|error| with_refresh_advice(error, testbed.testbed()))?;
     let mut ending = String::new();
@@ -320,7 +320,6 @@ pub(super) fn notes(testbed: &ConnectedTestbed, intended: &IntendedNetwork) -> V
             .map(|beyond| Message::result(format!("other impairments: {beyond}"))),
     );
     lines.extend(intended.note_messages());
-    lines.extend(queue_note(intended));
     lines.extend(testbed.notes(&intended.to_rows(testbed.nodes())));
     lines.extend(testbed.left_alone());
     lines

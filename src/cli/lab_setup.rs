@@ -14,7 +14,6 @@ use longhaul_netns::{HostNetworkAccess, Lab, LabOptions};
 use longhaul_network::intended::{IntendedNetwork, Mtu, NameScope};
 use longhaul_testbed::{Testbed, backends_in_words};
 use longhaul_verify::apply_intended;
-use longhaul_verify::judgement::queue_note;
 
 /// The options that describe a new lab.
 #[derive(Debug, Args)]
@@ -100,7 +99,6 @@ pub(super) fn bring_up(
 
     let mut notes = Vec::from_iter(nesting);
     notes.extend(intended.note_messages());
-    notes.extend(queue_note(intended));
     notes.extend(longhaul_netns::name_notes());
     if wants_awake && !keep_awake {
         notes.push(Message::note(

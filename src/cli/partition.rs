@@ -20,7 +20,7 @@ use longhaul_core::formats;
 use longhaul_core::message::{Message, results};
 use longhaul_core::units::Span;
 use longhaul_netns::wrapper_lab::{CLIENT, SERVER, is_wrapper};
-use longhaul_network::intended::{Partition, RuleChange, Rules, TrafficSelector};
+use longhaul_network::intended::{Partition, PortFilter, RuleChange, Rules, TrafficSelector};
 use longhaul_shaping::{Protocol, ProtocolPorts};
 use longhaul_testbed::port::{ConnectedTestbed, CutState, PartitionCheck, RuleEditOutcome};
 
@@ -98,7 +98,8 @@ pub(super) struct HealArgs {
     /// States the default.
     #[arg(long = "all", hide = true, conflicts_with = "a")]
     _all: bool,
-    /// Ends no fault, but resets the closed connections of the enclosing lab that still hold data.
+    /// Ends no fault, but resets the closed connections that still hold data, and waits for the
+    /// packets in flight.
     #[arg(long, hide = true, conflicts_with_all = ["a", "only"])]
     abandoned: bool,
     /// End only the faults of these ports, such as 5432,udp:53
@@ -124,6 +125,17 @@ pub(super) fn names(side: &str) -> Vec<String> {
     side.split(',').map(|name| name.trim().to_owned()).collect()
 }
 
+fn translate_ports(
+    testbed: &mut ConnectedTestbed,
+    ports: &mut PortFilter,
+    sides: Option<&Partition>,
+) -> anyhow::Result<()> {
+    let names = sides
+        .map_or_default(|sides| [&sides.a[..], sides.b.as_deref().unwrap_or_default()].concat());
+    let has_others = sides.is_none_or(|sides| sides.b.is_none());
+    Ok(testbed.translate_ports(ports, &names, has_others)?)
+}
+
 /// Runs `longhaul partition`.
 pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let mut ports = args.selectors.ports(&args.target)?;
@@ -142,6 +154,7 @@ pub(super) fn run(args: &PartitionArgs, out: &mut dyn Write) -> anyhow::Result<E
     // Under `wrap`, all replies take one direction, whatever the ports of their connections.
     let one_way = args.one_way || args.hang && args.a.is_none();
     let partition = parse(side, args.b.as_deref(), one_way);
+    translate_ports(&mut testbed, &mut ports, Some(&partition))?;
     let cut = RuleChange::Partition(partition.clone()).for_ports(&ports);
     if args.clear {
         return undo(&mut testbed, cut, &args.json, out);
@@ -239,7 +252,7 @@ fn exceptions(check: &PartitionCheck) -> impl Iterator<Item = Message> {
 /// Runs `longhaul heal`.
 pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     if args.abandoned {
-        longhaul_netns::find_running(None)?.reset_abandoned()?;
+        args.target.connect_to_heal()?.settle()?;
         return Ok(ExitCode::SUCCESS);
     }
 
@@ -251,8 +264,10 @@ pub(super) fn run_heal(args: &HealArgs, out: &mut dyn Write) -> anyhow::Result<E
         only: args.only.clone(),
         except: Vec::new(),
     };
-    let change = RuleChange::Heal(partition).for_ports(&selectors.ports(&args.target)?);
+    let mut ports = selectors.ports(&args.target)?;
     let mut testbed = args.target.connect_to_heal()?;
+    translate_ports(&mut testbed, &mut ports, partition.as_ref())?;
+    let change = RuleChange::Heal(partition).for_ports(&ports);
     let outcome = testbed
         .change(&change, &testbed.regions())
         .map_err(|error| with_port_hint(error.into(), args.a.as_deref()))?;

@@ -106,7 +106,12 @@ impl RejectArgs {
 
     fn rejection(&self, testbed: &mut ConnectedTestbed) -> anyhow::Result<Rejection> {
         let (mut servers, port) = self.split_server(testbed)?;
-        let ports = self.ports(port)?;
+        let mut ports = self.ports(port)?;
+        let publisher = port.and_then(|port| testbed.publisher(port));
+        if let Some(publisher) = publisher.as_ref().filter(|_| servers == ALL) {
+            servers = publisher.as_str();
+        }
+        testbed.translate_ports(&mut ports, &names(servers), false)?;
 
         let mut wrapped = None;
         if let Some(selection) = SavedSelection::load(testbed)? {

@@ -32,7 +32,6 @@ use longhaul_network::intended::{
     Regions, RuleChange, link_notes,
 };
 use longhaul_testbed::port::{ConnectedTestbed, RuleEditOutcome, writes};
-use longhaul_verify::judgement::queue_note_of;
 
 /// Change the delay, loss or bandwidth of individual paths.
 #[derive(Debug, Args)]
@@ -133,15 +132,14 @@ impl SetArgs {
         self.from.is_none() && self.link.is_none() && !self.clear
     }
 
-    fn changes(&self) -> anyhow::Result<Vec<RuleChange>> {
-        let ports = self.selectors.ports(&self.target)?;
+    fn changes(&self, ports: &PortFilter) -> anyhow::Result<Vec<RuleChange>> {
         ensure!(
             ports.except.is_empty() || !(self.options.has("rate") || self.options.has_links()),
             "all ports share the bandwidth of their path, so --except cannot spare one; name the \
              ports to limit with --only"
         );
         let changes = self.changes_of_all_ports()?.into_iter();
-        Ok(changes.map(|change| change.for_ports(&ports)).collect())
+        Ok(changes.map(|change| change.for_ports(ports)).collect())
     }
 
     fn changes_of_all_ports(&self) -> anyhow::Result<Vec<RuleChange>> {
@@ -194,8 +192,14 @@ fn check_link_sharing(testbed: &mut ConnectedTestbed) -> anyhow::Result<()> {
 }
 
 fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    let changes = tagged_changes(args)?;
+    let mut ports = args.selectors.ports(&args.target)?;
+    // Invalid options are reported before a missing testbed.
+    tagged_changes(args, &ports)?;
     let mut testbed = args.target.connect_to_change()?;
+    let ends = args.from.iter().chain(&args.to);
+    let ends: Vec<_> = ends.flat_map(|end| super::partition::names(end)).collect();
+    testbed.translate_ports(&mut ports, &ends, args.to.is_none())?;
+    let changes = tagged_changes(args, &ports)?;
     ensure!(
         !args.lacks_names() || is_wrapper(testbed.nodes()),
         "FROM and TO are missing; name the nodes, as in `longhaul set paris tokyo`, or use '*' for all"
@@ -221,10 +225,7 @@ fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         (true, false) => "nothing to undo",
     };
     if !args.clear {
-        output::eprint(overridden_ports_note(
-            &args.selectors.ports(&args.target)?,
-            &outcome.paths,
-        ));
+        output::eprint(overridden_ports_note(&ports, &outcome.paths));
     }
     let RuleEditOutcome {
         nodes,
@@ -292,12 +293,12 @@ fn set(args: &SetArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     Ok(code)
 }
 
-fn tagged_changes(args: &SetArgs) -> anyhow::Result<Vec<RuleChange>> {
+fn tagged_changes(args: &SetArgs, ports: &PortFilter) -> anyhow::Result<Vec<RuleChange>> {
     Ok(match args.tag {
-        None => args.changes()?,
+        None => args.changes(ports)?,
         Some(tag) if args.clear => vec![RuleChange::RemoveTagged(tag)],
         Some(tag) => args
-            .changes()?
+            .changes(ports)?
             .into_iter()
             .map(|change| RuleChange::Tagged(tag, change.into()))
             .collect(),
@@ -380,25 +381,12 @@ fn has_loss(args: &SetArgs, outcome: &RuleEditOutcome) -> bool {
     }
 }
 
-/// Returns notes on the queues and links that a new rate or delay meets.
+/// Returns notes on the links that a new rate or delay meets.
 fn notes_on_paths(args: &SetArgs, paths: &[PathOverride], nodes: &[Node]) -> Vec<Message> {
+    if !args.options.has("rate") && !args.options.has("delay") {
+        return Vec::new();
+    }
     let names: Vec<_> = nodes.iter().map(|node| node.name.clone()).collect();
-    let [has_rate, has_delay] = ["rate", "delay"].map(|field| args.options.has(field));
-    let mut found = Vec::new();
-    if has_rate {
-        let paths = paths.iter().flat_map(|path| {
-            let services = path.now.ports.iter().map(|(_, impairment)| impairment);
-            services
-                .chain([&path.now.all])
-                .map(move |impairment| (path.from, path.to, impairment.clone()))
-        });
-        found.extend(queue_note_of(&names, paths));
-    }
-    if has_rate || has_delay {
-        let paths = paths
-            .iter()
-            .map(|path| ((path.from, path.to), &path.now.all));
-        found.extend(link_notes(&names, paths));
-    }
-    found
+    let paths = (paths.iter()).map(|path| ((path.from, path.to), &path.now.all));
+    link_notes(&names, paths).into_iter().collect()
 }

@@ -37,7 +37,6 @@ use longhaul_replay::loading::wrapped_trace::{self, parse_ends};
 use longhaul_shaping::{BackendChoice, Row};
 use longhaul_testbed::Testbed;
 use longhaul_testbed::evidence::{JobEvidence, judge};
-use longhaul_verify::judgement::queue_note_of;
 
 /// Run a command over a slow or lossy network, including localhost.
 #[derive(Debug, Args)]
@@ -105,17 +104,6 @@ const MAX_PUBLISH_HINTS: usize = 3;
 
 /// Marks the prompt of Bash, whose start-up files overwrite an inherited `PS1`.
 const MARK_PROMPT: &str = r#"PS1="(wrap) ${PS1#"(wrap) "}""#;
-
-/// Returns the note on a long default queue between the two nodes.
-fn queue_note(scope: &NameScope, rows: &[Row]) -> Option<Message> {
-    let names: Vec<_> = scope.nodes.iter().map(|node| node.name.clone()).collect();
-    let paths = rows.iter().enumerate().flat_map(|(from, row)| {
-        row.paths
-            .iter()
-            .map(move |path| (from, 1 - from, path.impairment.clone()))
-    });
-    queue_note_of(&names, paths)
-}
 
 impl WrapArgs {
     fn has_impairments(&self) -> bool {
@@ -264,7 +252,6 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
     let signals = SignalForwarder::start()?;
     let network = WrappedNetwork::connect(&mut lab, config)?;
     output::eprint([Message::result(args.opening_line(&scope, &rows, &name))]);
-    output::eprint(queue_note(&scope, &rows));
     output::eprint(reach.note());
     output::eprint(reach.warning());
     output::eprint(

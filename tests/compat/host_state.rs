@@ -75,7 +75,7 @@ fn refreshed_matrix_and_timed_partition_keep_their_values() {
         [15, 110].map(Delay::from_millis)
     );
     let to_oslo = &row.paths[0].impairment;
-    assert!(to_oslo.keep_order && to_oslo.per_packet && to_oslo.reorder.is_none());
+    assert!(to_oslo.keep_order == Some(true) && to_oslo.per_packet && to_oslo.reorder.is_none());
 
     let rules = state.intent.rules();
     assert_eq!(

@@ -47,6 +47,41 @@ ci 0 --compose tests/docker-compose.yml --host-region eu -- \
     /usr/bin/python3 -B -m pytest -p pytest_longhaul.plugin --rootdir . tests
 is_down
 
+# Faults without a geography, by published ports, and a write that must not outlive its test.
+mkdir plain
+cat > plain/compose.yaml <<'END'
+services:
+  db: {image: "redis:7", ports: ["127.0.0.1:16379:6379"], stop_signal: SIGKILL}
+  cache: {image: "redis:7", ports: ["127.0.0.1:26379:6379"], stop_signal: SIGKILL}
+END
+cat > plain/test_ports.py <<'END'
+import subprocess, pytest, redis
+
+def connect(port): return redis.Redis("127.0.0.1", port, socket_timeout=3.5, retry=None)
+
+def test_published_port(lab):
+    with lab.reject(16379):
+        pytest.raises(redis.ConnectionError, connect(16379).ping)
+        assert connect(26379).ping()
+    with lab.partition("host", "cache", only=26379, hang=True):
+        pytest.raises(redis.TimeoutError, connect(26379).ping)
+    with pytest.raises(Exception, match="port 6379 of `db`"):
+        lab.partition("host", only=16379)
+
+def test_abandoned_write(lab):
+    with connect(16379) as db:
+        db.ping()
+        lab.partition("db")
+        pytest.raises(redis.TimeoutError, db.incr, "orders")
+
+def test_nothing_is_left_to_send(lab):
+    listing = subprocess.check_output(["ss", "-Htn", "state", "fin-wait-1", "dport", "6379"], text=True)
+    assert all(int(line.split()[1]) <= 1 for line in listing.splitlines())
+    assert connect(16379).get("orders") is None
+END
+(cd plain && "$LONGHAUL" ci -- env "PYTHONPATH=$PACKAGES:$SOURCE/clients/python" \
+    /usr/bin/python3 -B -m pytest -p pytest_longhaul.plugin -p no:cacheprovider test_ports.py)
+
 # A second copy of the project, and a crash.
 cat > compose.yaml <<'END'
 services:

@@ -12,7 +12,7 @@ const FILE: &str = "\
 apiVersion: longhaul/v1
 matrix: net.csv
 paths:
-  - {from: a, loss: 30%, jitter: 8ms, distribution: pareto}
+  - {from: a, loss: 30%, jitter: 8ms, distribution: pareto, keepOrder: false}
   - {from: b, duplicate: 20%}
 ";
 
@@ -88,6 +88,22 @@ fn verify_checks_loss_duplicates_and_jitter() {
 }
 
 #[test]
+fn verify_spaces_its_probes_for_wandering_jitter() {
+    skip_without_namespaces!();
+    let user = User::all().pop().unwrap();
+    user.write("net.csv", MATRIX);
+    let verify = |options: &str| {
+        let tolerance = accuracy::tolerance();
+        let command = format!("verify net.csv --jitter 8ms --tolerance {tolerance} {options}");
+        user.succeed(&command.split(' ').collect::<Vec<_>>())
+    };
+    let spaced = verify("--probes 40");
+    assert!(spaced.contains("jitter on 2 paths: "), "{spaced}");
+    let dense = verify("--probes 40 --interval 2ms");
+    assert!(dense.contains("jitter not judged"), "{dense}");
+}
+
+#[test]
 fn measure_compares_against_applied_impairments() {
     skip_without_namespaces!();
     let user = User::all().pop().unwrap();
@@ -104,7 +120,10 @@ fn measure_compares_against_applied_impairments() {
     let status: Value =
         serde_json::from_str(&user.succeed(&["status", "--name", "impaired", "--json"])).unwrap();
     let path = &status["nodes"]["a"]["paths"][0];
-    assert_eq!(path["does"], "40ms jitter 8ms pareto loss 30%", "{path}");
+    assert_eq!(
+        path["does"], "40ms jitter 8ms pareto loss 30% out of order",
+        "{path}"
+    );
     assert_eq!(
         path["impairment"]["loss"]["random"]["probability"], 300_000_000,
         "{path}"

@@ -217,26 +217,50 @@ fn addresses_and_delays_survive_link_flap() {
     }
 }
 
+/// Returns what `b` receives of `count` datagrams from `a`.
+fn stream(user: &User, per_second: u32, count: usize) -> Vec<Datagram> {
+    receive(user, "9000", "1", || {
+        let mut sender = send(user, &format!("send b 9000 {per_second} {count} 0"));
+        assert!(sender.wait().unwrap().success());
+    })
+}
+
 #[test]
-fn keep_order_prevents_jitter_reordering() {
+fn jitter_keeps_order_mean_and_spread_unless_it_is_independent() {
     let user = User::all().pop().unwrap();
-    lab(&user, "paths: [{from: a, delay: 50ms, jitter: 40ms}]\n");
-    for keeps_order in [false, true] {
-        user.succeed(&["set", "a", "b", "--keep-order", &keeps_order.to_string()]);
-        let datagrams = receive(&user, "9000", "1", || {
+    lab(&user, "paths: [{from: a, delay: 50ms, jitter: 10ms}]\n");
+    for (options, keeps_order) in [
+        ("--jitter 10ms", true),
+        ("--rate 100mbit", true),
+        ("--keep-order false", false),
+    ] {
+        let command = format!("set a b {options}");
+        user.succeed(&command.split(' ').collect::<Vec<_>>());
+        let datagrams = stream(&user, 1_000, 3_000);
+        assert_eq!(datagrams.len(), 3_000);
+        let is_sorted = datagrams.is_sorted_by_key(|datagram| datagram.number);
+        assert_eq!(is_sorted, keeps_order, "{options}");
+        // Holding packets back to keep their order would give 53, 56 and 58 ms.
+        for (percent, expected) in [(10, 40.0..45.0), (50, 47.0..54.0), (90, 55.0..80.0)] {
+            let quantile = quantile_ms(&datagrams, percent);
             assert!(
-                send(&user, "send b 9000 100 60 0")
-                    .wait()
-                    .unwrap()
-                    .success()
+                expected.contains(&quantile),
+                "{options}, {percent}: {quantile}"
             );
-        });
-        assert_eq!(datagrams.len(), 60);
-        assert_eq!(
-            datagrams.is_sorted_by_key(|datagram| datagram.number),
-            keeps_order
-        );
-        assert!(quantile_ms(&datagrams, 100) - quantile_ms(&datagrams, 0) > 20.0);
+        }
+    }
+    user.succeed(&["lab", "down"]);
+}
+
+#[test]
+fn default_queue_holds_a_tenth_of_a_second_or_four_packets() {
+    let user = User::all().pop().unwrap();
+    lab(&user, "paths: [{from: a, delay: 1ms}]\n");
+    // A datagram takes 10 ms at 1 Mbit/s. The queue is full after less than 20 of them.
+    for (rate, expected) in [("1mbit", 100.0..160.0), ("200kbit", 240.0..340.0)] {
+        user.succeed(&["set", "a", "b", "--rate", rate]);
+        let wait = quantile_ms(&stream(&user, 500, 1_000), 50);
+        assert!(expected.contains(&wait), "{rate}: {wait}");
     }
     user.succeed(&["lab", "down"]);
 }

@@ -79,6 +79,14 @@ fn buffers_fill_the_longest_fast_path_unless_they_are_set() {
     assert_eq!(in_lab("a,b --rtt 230ms --rate 500mbit"), raised);
     assert_eq!(seen("wrap --rtt 230ms --down 500mbit --"), raised);
 
+    user.write("long.csv", ",a,b\na,0,115\nb,115,0\n");
+    for change in ["set a b --rate 500mbit", "apply long.csv --rate 500mbit"] {
+        user.succeed(&["lab", "up", "long.csv", "--detach"]);
+        user.succeed(&change.split(' ').collect::<Vec<_>>());
+        assert_eq!(seen("lab exec b --"), raised, "{change}");
+        user.succeed(&["lab", "down"]);
+    }
+
     let network = "apiVersion: longhaul/v1\nregions: {all: [a, b]}\ndelays: {all: {all: 115ms}}\n\
         nodes: {a: {down: 500mbit}}\ntcp: {sendBuffer: 1MB}\n";
     user.write("net.yaml", network);

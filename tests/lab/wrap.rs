@@ -398,6 +398,33 @@ import time; time.sleep(0.2)";
 }
 
 #[test]
+fn parallel_tests_cannot_end_each_others_faults() {
+    // Each shell is a test. The last command keeps it from replacing itself with the one before.
+    const SCRIPT: &str = r#"
+        PATH=$HOME:$PATH
+        mkfifo started checked
+        sh -ec 'longhaul partition --only 81; longhaul reject 83; longhaul set --only 84 --loss 5%
+            echo > started; read go < checked; longhaul heal; longhaul set --clear; :' >&2 &
+        read go < started
+        sh -c 'for command in "partition --only 82" heal "heal --only 82" "set --clear" \
+                "reject 83" "reject 83 --clear"; do longhaul $command >&2; echo $?; done'
+        longhaul status | grep -c -e "tcp:8[134]"
+        echo > checked; wait $!; echo $?
+        sh -c 'longhaul partition --only 81; :' >&2
+        sh -c 'longhaul heal >&2; echo $?'
+        rm started checked"#;
+    on_own_machine(|user| {
+        let (printed, errors) = outputs(wrap(
+            user,
+            "--rtt 2ms",
+            &["timeout", "120", "sh", "-c", SCRIPT],
+        ));
+        assert_eq!(printed, "0\n2\n0\n2\n0\n2\n3\n0\n0\n", "{errors}");
+        assert!(errors.contains("which the parallel process"), "{errors}");
+    });
+}
+
+#[test]
 fn second_terminal_cuts_one_port_of_the_only_wrap() {
     on_own_machine(|user| {
         let script = "echo ready; read go

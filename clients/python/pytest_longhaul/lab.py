@@ -20,15 +20,11 @@ Ports = int | str | Iterable[int | str]
 
 LOG_TAIL_BYTES = 4000
 
-ENDS = {
-    "set": "set",
-    "partition": "heal",
-    "reject": "heal",
-    "kill": "restart",
-    "stop": "restart",
-    "pause": "resume",
-}
-"""The command that ends each kind of fault."""
+ENDS = {"set": "set", "partition": "heal", "reject": "heal"}
+"""The command that ends each kind of fault of the network."""
+
+REVIVALS = {"paused": "resume", "killed": "restart", "stopped": "restart"}
+"""The command that ends each state into which a fault can put a program."""
 
 open_labs: list[Lab] = []
 """The labs that are checked after each test, whichever fixture opened them."""
@@ -93,7 +89,7 @@ class Lab:
         self._ports: dict[tuple[str, str, int], int] = {}
         self._faults: dict[object, list[str]] = {}
         self._caused: list[Fault] = []
-        self._before_test: tuple[list[Fault], int] | None = None
+        self._before_test: tuple[list[Fault], int, frozenset[tuple[str, str, str]]] | None = None
         self._may_hold_data = False
         self._judged: frozenset[int] = frozenset()
         self._source = (file and os.path.realpath(file), options)
@@ -276,7 +272,15 @@ class Lab:
 
     def _begin_test(self) -> None:
         """Notes the faults so far, which belong to fixtures."""
-        self._before_test = (self._caused.copy(), len(self._status().get("faults", [])))
+        records = self._status().get("faults", [])
+        self._before_test = (self._caused.copy(), len(records), self._programs_down(records))
+
+    def _programs_down(self, records: list[dict[str, Any]]) -> frozenset[tuple[str, str, str]]:
+        """Returns the program, node and state of each instance that a fault keeps from running."""
+        if not any(record["unit"] == "programs" for record in records):
+            return frozenset()
+        entries = ((entry["program"], entry["node"], entry["state"]) for entry in self._programs())
+        return frozenset(entry for entry in entries if entry[2] in REVIVALS)
 
     def _end_test(self) -> None:
         """Ends the faults that began since `_begin_test`, whoever has caused them."""
@@ -284,7 +288,7 @@ class Lab:
         before, self._before_test = self._before_test, None
         if before is None:
             return
-        earlier, count = before
+        earlier, count, down = before
         own = [fault for fault in self._caused if fault not in earlier]
         self._caused = earlier
         for fault in own:
@@ -293,18 +297,17 @@ class Lab:
 
         records = self._status().get("faults", [])
         self._may_hold_data |= len(records) > count
-        self._end_records(records, count, ["set", "heal"])
-        if of_programs := [fault for fault in own if fault._needs_network]:
-            for fault in of_programs:
-                fault.end()
-            records = self._status().get("faults", [])
-        self._end_records(records, count, ["resume", "restart"])
+        self._end_records(records, count)
+        for fault in own:
+            fault.end()
+        for program, node, state in sorted(self._programs_down(records[count:]) - down):
+            self.call("lab", REVIVALS[state], program, f"--on={node}")
         self._reset_abandoned()
 
-    def _end_records(self, records: list[dict[str, Any]], first: int, ends: list[str]) -> None:
-        """Ends the faults from number `first` on that one of the commands `ends` can end."""
+    def _end_records(self, records: list[dict[str, Any]], first: int) -> None:
+        """Ends the faults of the network from number `first` on."""
         __tracebackhide__ = True
-        for end in ends:
+        for end in "set", "heal":
             active = [
                 index
                 for index, record in enumerate(records)
@@ -319,21 +322,16 @@ class Lab:
                 )
             if end == "set":
                 self.call("set", "--clear")
-            elif end == "heal":
-                self.heal()
             else:
-                states = ["paused"] if end == "resume" else ["killed", "stopped"]
-                for entry in self._programs():
-                    if entry["state"] in states:
-                        self.call("lab", end, entry["program"], f"--on={entry['node']}")
+                self.heal()
 
     def _reset_abandoned(self) -> None:
-        """Keeps closed sockets from sending the data that a fault has lost.
+        """Keeps the data that a fault has lost or delayed from arriving later.
 
         This follows the end of the faults, so that the resets reach the servers.
         """
         is_running = self._holder is None or self in open_labs
-        if self._may_hold_data and is_running and not self._is_project:
+        if self._may_hold_data and is_running:
             self.call("heal", "--abandoned")
 
     def _cause(self, start: list[str], require_traffic: bool) -> Fault:

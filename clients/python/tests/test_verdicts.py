@@ -109,7 +109,7 @@ def test_suite_on_a_node_uses_the_enclosing_lab(suite):
 
 def test_faults_end_with_their_test_whoever_caused_them(suite):
     suite.makepyfile("""
-        import socket, subprocess, pytest
+        import socket, subprocess, time, pytest
 
         def ask(command):
             with socket.create_connection(("db", 6379), 10) as db:
@@ -134,6 +134,7 @@ def test_faults_end_with_their_test_whoever_caused_them(suite):
                 pytest.raises(ConnectionRefusedError, ask, b"PING")
 
         def test_fault_of_a_fixture_stays(lab, outage):
+            pytest.raises(ConnectionRefusedError, ask, b"PING")
             lab.partition("db", require_traffic=False)
 
         def test_abandoned_write(lab):
@@ -147,11 +148,21 @@ def test_faults_end_with_their_test_whoever_caused_them(suite):
             listing = subprocess.check_output(["ss", "-Htn", "state", "fin-wait-1"], text=True)
             assert all(int(line.split()[1]) <= 1 for line in listing.splitlines())
             assert ask(b"GET orders") == b"$-1\\r\\n"
+
+        def test_delayed_write(lab):
+            global sent
+            with socket.create_connection(("db", 6379), 10) as db:
+                lab.set("app", "db", delay="3s")
+                sent = time.monotonic()
+                db.sendall(b"INCR orders\\r\\n")
+
+        def test_nothing_is_in_flight(lab):
+            assert time.monotonic() - sent >= 3
     """)
     program = os.environ.get("LONGHAUL", "longhaul")
     on_node = [program, "lab", "run", "lab.yaml", "--", program, "lab", "exec", "app", "--"]
     result = suite.run(*on_node, sys.executable, "-m", "pytest", timeout=120)
-    result.assert_outcomes(passed=6, failed=3)
+    result.assert_outcomes(passed=8, failed=3)
 
 
 def leftovers(folder):

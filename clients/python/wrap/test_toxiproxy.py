@@ -50,13 +50,13 @@ def test_latency(run, session):
 
 
 def test_jitter(run, session):
-    run("set server client --only 8080 --delay 100ms --jitter 50ms --keep-order true")
+    run("set server client --only 8080 --delay 100ms --jitter 50ms")
     times = [seconds(session, SMALL) for _ in range(20)]
     assert min(times) >= 0.05
     assert max(times) - min(times) >= 0.02
 
 
-@pytest.mark.parametrize("command", ["set --down 1mbit", "set --only 8080 --rate 1mbit --queue 100ms"])
+@pytest.mark.parametrize("command", ["set --down 1mbit", "set --only 8080 --rate 1mbit"])
 def test_bandwidth(run, session, command):
     run(command)
     assert seconds(session, LARGE) >= 0.95

@@ -281,7 +281,7 @@ fn path_fields(path: Settings) -> Vec<String> {
         fields.extend((value > 0).then(|| format!("{key}: {value}{unit}")));
     }
     fields.extend(path.normal.then(|| "distribution: normal".to_owned()));
-    fields.extend(path.keep_order.then(|| "keepOrder: true".to_owned()));
+    fields.extend((path.jitter > 0).then(|| format!("keepOrder: {}", path.keep_order)));
     // This lets `auto` choose netem despite loss. The model sends no large segments.
     fields.extend(path.link.is_none().then(|| "perPacket: false".to_owned()));
     fields.extend(link_fields(path.link, "rate", "queue"));

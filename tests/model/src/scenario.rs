@@ -230,16 +230,10 @@ impl Scenario {
     /// Returns `true` if a packet that is missing on this path may be either lost at random or
     /// dropped by the path's queue.
     pub(crate) fn queue_hides_loss(&self, from: usize, to: usize) -> bool {
-        let flows = self.flows.iter().filter(|flow| flow.takes(from, to));
-        let frames: usize = flows
-            .map(|flow| flow.count * flow.fragments(self.mtu).len())
-            .sum();
-        let can_overflow = |link: Link| link.queue.is_some() || 2 * frames > DEFAULT_LIMIT;
         self.ever(from, to, |path| path.loss + path.duplicate > 0)
-            && self.ever(from, to, |path| path.link.is_some_and(can_overflow))
+            && self.ever(from, to, |path| path.link.is_some())
     }
 }
 
-/// Packets that can wait under a discipline, or for a `rate` without a `queue`. No generated path
-/// is long and fast enough to get more.
+/// Packets that can wait under a discipline.
 pub(crate) const DEFAULT_LIMIT: usize = 1_000;

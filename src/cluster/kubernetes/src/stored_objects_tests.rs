@@ -61,7 +61,7 @@ fn path(intent: &NodeIntent, to: u8) -> Impairment {
 fn assert_impairments(rows: &[NodeIntent], delay_to_third: &str) {
     let ordered = path(&rows[0], 2);
     assert_eq!(ordered.to_string(), "50ms jitter 2ms uniform in order");
-    assert!(ordered.keep_order && ordered.reorder.is_none());
+    assert!(ordered.keep_order == Some(true) && ordered.reorder.is_none());
 
     let segments = path(&rows[0], 3);
     assert!(segments.whole_segments && !segments.per_packet);

@@ -6,12 +6,16 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use super::impairment::MIN_RATE;
+use super::queue::DEFAULT_WAIT;
 use super::{ImpairmentError, QueueConfig, QueueLimit};
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::{Rate, Span};
 
 /// Size of a full Ethernet frame, in bytes.
-const FRAME: u64 = 1_514;
+pub(crate) const FRAME: u64 = 1_514;
+
+/// Number of full frames that the default queue holds at any rate.
+pub(crate) const MIN_DEFAULT_FRAMES: u64 = 4;
 
 /// A node's rate-limited uplink or downlink, which all of its paths share.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -55,10 +59,20 @@ impl AccessLink {
         Ok(self)
     }
 
+    /// Returns the queue, where the default one is long enough for a few packets.
+    pub fn effective_queue(self) -> QueueConfig {
+        if self.queue != QueueConfig::DEFAULT || self.rate < MIN_RATE {
+            return self.queue;
+        }
+        let queue = QueueConfig::bytes(MIN_DEFAULT_FRAMES * FRAME);
+        let wait = Self { queue, ..self }.longest_wait();
+        QueueConfig::time(wait.max(DEFAULT_WAIT))
+    }
+
     /// Returns the maximum queueing delay, assuming full-size packets.
     pub fn longest_wait(self) -> Span {
-        let Self { rate, queue } = self;
-        let bytes = match queue.limit() {
+        let rate = self.rate;
+        let bytes = match self.effective_queue().limit() {
             QueueLimit::Time(span) => return span,
             QueueLimit::Packets(packets) => u64::from(packets) * FRAME,
             QueueLimit::Bytes(bytes) => bytes,

@@ -602,10 +602,25 @@ mod tests {
             impairment.seed = None;
         }));
         assert!(warns(|impairment| impairment.corrupt = share("1%", "0%")));
-        assert!(warns(|impairment| {
-            impairment.jitter.span = Span::from_millis(1);
-            impairment.jitter.correlation = "5%".parse().unwrap();
-        }));
+    }
+
+    #[test]
+    fn only_independent_jitter_stays_with_netem() {
+        for (keep_order, correlation, expected) in [
+            (None, "0%", Backend::Userspace),
+            (Some(true), "0%", Backend::Userspace),
+            (Some(false), "5%", Backend::Userspace),
+            (Some(false), "0%", Backend::Netem),
+        ] {
+            let mut path = plain().with_kept_order(keep_order);
+            path.jitter.span = Span::from_millis(1);
+            path.jitter.correlation = correlation.parse().unwrap();
+            let [auto, forced] = [BackendChoice::Auto, BackendChoice::Netem].map(|choice| {
+                choose_for(choice, &KernelCapabilities::all(), &row(&[path.clone()])).unwrap()
+            });
+            assert_eq!((auto.0, forced.0), (expected, Backend::Netem), "{path}");
+            assert_eq!(forced.1.contains("jitter"), expected != Backend::Netem);
+        }
     }
 
     #[test]

@@ -9,7 +9,7 @@ mod delay_distribution;
 pub use delay_distribution::DelayDistribution;
 
 use super::markov_chain::MarkovChain;
-use super::{CorrelatedProbability, Impairment, LossModel, TABLE_SCALE};
+use super::{CorrelatedProbability, Impairment, JitterMemory, LossModel, TABLE_SCALE};
 use longhaul_core::units::{Delay, Probability, Span};
 
 /// Expected statistics for packets of one length: delay variation, loss, duplication and
@@ -21,6 +21,7 @@ pub struct ExpectedStats {
     /// Kurtosis of the delay (3 for a normal distribution), which determines the error of a
     /// measured deviation.
     pub kurtosis: f64,
+    pub memory: JitterMemory,
     /// Expected fraction of packets that do not arrive.
     pub lost: FractionRange,
     pub doubled: FractionRange,
@@ -58,7 +59,10 @@ impl Impairment {
     /// header.
     pub fn expected(&self, length: usize) -> ExpectedStats {
         if self.route.is_some() {
-            return self.for_single_packets().expected(length);
+            return ExpectedStats {
+                memory: self.jitter_memory(),
+                ..self.for_single_packets().expected(length)
+            };
         }
         let (lost, doubled) = self.expected_shares();
         let delays = self.expected_delays(length);
@@ -69,6 +73,7 @@ impl Impairment {
         ExpectedStats {
             deviation,
             kurtosis,
+            memory: self.jitter_memory(),
             lost,
             doubled,
             ahead,
@@ -93,9 +98,8 @@ impl Impairment {
         let ahead = self.ahead();
         let mut table = vec![0];
         if self.jitter.span != Span::ZERO {
-            table = self.jitter.distribution.table().to_vec();
+            table = self.jitter.distribution.ascending_table().to_vec();
         }
-        table.sort_unstable();
         let each = (1.0 - ahead) / table.len() as f64;
         let mut packets = Vec::with_capacity(table.len() + 1);
         if ahead > 0.0 {

@@ -1,11 +1,10 @@
-//! [`Impairment`]: a path's effects on packets, with netem's semantics on both backends.
+//! [`Impairment`]: a path's effects on packets.
 //!
 //! Loss, duplication and corruption [hit wire packets](Impairment::hits_wire_packets).
 //!
 //! Jitter, reordering and rate apply to the buffers that the sender passes to its network
 //! interface. With segmentation offload those hold up to 64 KiB of a TCP stream, unless the
-//! impairment [is per packet](Impairment::is_per_packet). Jitter reorders packets, unless there is
-//! a rate or the impairment [keeps the order](Impairment::keep_order).
+//! impairment [is per packet](Impairment::is_per_packet), or has a low rate.
 
 mod display;
 mod error;
@@ -17,7 +16,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::netem::{default_queue_length, limit_with_rate};
+use super::netem::limit_with_rate;
 use super::{
     AccessLink, CustomQuantileTable, DeliveryTimes, Distribution, FlowDelaySpread, LossChain,
     LossModel, NetemOptions, NetemProbability, NetemRate, QueueConfig, Route, TABLE_SCALE,
@@ -60,9 +59,11 @@ pub struct Impairment {
     /// Reordering: some packets skip the delay and thus overtake others.
     #[serde(skip_serializing_if = "is_default")]
     pub reorder: Option<ReorderSettings>,
-    /// True if packets keep their order despite jitter, even without a rate. Excludes `reorder`.
+    /// `Some(false)` draws the jitter of each packet independently; otherwise it
+    /// [wanders](Self::wanders). `Some(true)` excludes `reorder`, and makes netem, whose jitter
+    /// cannot wander, hold packets back instead.
     #[serde(skip_serializing_if = "is_default")]
-    pub keep_order: bool,
+    pub keep_order: Option<bool>,
     /// True if offloaded segments are split into wire packets even without a queue or an uplink.
     #[serde(skip_serializing_if = "is_default")]
     pub per_packet: bool,
@@ -114,9 +115,7 @@ pub struct Jitter {
     pub span: Span,
     #[serde(default)]
     pub distribution: Distribution,
-    /// Correlation with the previous packet's random number. netem reduces that number modulo the
-    /// jitter range, which leaves little correlation unless the jitter is near its maximum. The
-    /// delay line does the same.
+    /// The chance that a packet gets the delay of the previous one. It is less than 100%.
     #[serde(default)]
     pub correlation: Probability,
 }
@@ -154,6 +153,7 @@ impl Impairment {
                 seed: self.seed,
                 stream: self.stream,
                 whole_segments: self.whole_segments,
+                keep_order: self.keep_order.filter(|keeps| !keeps),
                 ..Self::default()
             }
     }
@@ -166,6 +166,7 @@ impl Impairment {
                 seed: self.seed,
                 stream: self.stream,
                 whole_segments: self.whole_segments,
+                keep_order: self.keep_order.filter(|keeps| !keeps),
                 uplink: self.uplink,
                 route: self.route.clone().filter(|route| !route.has_memory()),
                 ..Self::delay(self.delay)
@@ -267,6 +268,10 @@ impl Impairment {
                 ));
             }
         }
+        if self.jitter.correlation == Probability::ONE {
+            let field = ImpairmentField::Jitter;
+            return Err(needs(field, "a delay correlation", "a value below 100%"));
+        }
         self.loss
             .share()
             .check(ImpairmentField::Loss, "a loss correlation")?;
@@ -327,18 +332,16 @@ impl Impairment {
             corrupt: self.corrupt.in_kernel(),
             rate: self
                 .rate
-                .or(self.keep_order.then_some(ORDERING_RATE))
+                .or((self.keep_order == Some(true)).then_some(ORDERING_RATE))
                 .map(NetemRate::plain),
             seed: self.seed,
             stream: self.stream,
         }
     }
 
-    /// Returns the queue of the rate limit. The default holds 1,000 packets, or a quarter of the
-    /// full packets in flight if that is more.
+    /// Returns the queue of the rate limit.
     pub fn effective_queue(&self) -> QueueConfig {
-        self.queue
-            .unwrap_or_else(|| QueueConfig::packets(default_queue_length(self.rate, self.delay)))
+        self.queue.unwrap_or(QueueConfig::DEFAULT)
     }
 
     /// Returns the bytes that a sender must keep unacknowledged to fill the path, or 0 if it has no
@@ -574,20 +577,20 @@ mod tests {
 
     #[test]
     fn queue_limit_covers_bandwidth_delay_product() {
-        assert_eq!(with_rate("10mbit").limit(), 298 + 1_000);
-        assert_eq!(with_rate("10gbit").limit(), 297_620 + 2_083);
+        assert_eq!(with_rate("10mbit").limit(), 298 + 82);
+        assert_eq!(with_rate("10gbit").limit(), 297_620 + 82_562);
         assert_eq!(ten().limit(), 100_000);
         // Extreme values neither overflow nor yield an empty queue. 100 Mbit/s for a second is
-        // 297,620 frames of 42 bytes, or four times 2,083 full packets; jitter counts four times.
+        // 297,620 frames of 42 bytes, and 825 full ones may wait; jitter counts four times.
         for (rate, delay, span, limit) in [
-            (Some(1), 0, 0, 1_000),
+            (Some(8), 0, 0, 4),
             (Some(1), u64::MAX, u64::MAX, 1_000_000),
             (Some(u64::MAX), u64::MAX, u64::MAX, 1_000_000),
             (Some(u64::MAX), 1, 0, 1_000_000),
             (None, 0, 0, 100_000),
             (None, u64::MAX, u64::MAX, 1_000_000),
-            (Some(100_000_000), 1_000_000_000, 0, 299_703),
-            (Some(100_000_000), 200_000_000, 200_000_000, 299_703),
+            (Some(100_000_000), 1_000_000_000, 0, 298_445),
+            (Some(100_000_000), 200_000_000, 200_000_000, 298_445),
         ] {
             let mut impairment = Impairment::delay(Delay::from_nanos(delay));
             impairment.rate = rate.map(Rate::from_bits_per_second);

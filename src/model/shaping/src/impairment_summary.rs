@@ -20,7 +20,7 @@ pub fn beyond_delay(impairments: impl IntoIterator<Item = Impairment>) -> Option
             path.corrupt != CorrelatedProbability::default()
         }),
         ("reordering", |path| path.reorder.is_some()),
-        ("in-order delivery", |path| path.keep_order),
+        ("in-order delivery", |path| path.keep_order == Some(true)),
         ("per-packet handling", |path| path.per_packet),
         ("a rate", |path| path.rate.is_some()),
         ("a queue", |path| path.queue.is_some()),

@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::custom_distribution::{CustomQuantileTable, entry};
+use super::jitter_wander::steepness;
 
 /// The table value that represents a deviation equal to the configured jitter: netem's
 /// `NETEM_DIST_SCALE`.
@@ -73,6 +74,25 @@ impl Distribution {
             Self::ParetoNormal => pareto_normal,
         };
         Arc::clone(TABLES[usize::from(self.code())].get_or_init(|| make().into()))
+    }
+
+    /// Like [`table`](Self::table), but also sorts a custom table.
+    pub(crate) fn ascending_table(&self) -> Arc<[i16]> {
+        let mut table = self.table();
+        if matches!(self, Self::Own(_)) && !table.is_sorted() {
+            Arc::make_mut(&mut table).sort_unstable();
+        }
+        table
+    }
+
+    /// Returns the [`steepness`] of the table.
+    pub(crate) fn steepness(&self) -> f64 {
+        static NAMED: [OnceLock<f64>; 4] = [const { OnceLock::new() }; 4];
+        let compute = || steepness(&self.ascending_table());
+        match self {
+            Self::Own(_) => compute(),
+            _ => *NAMED[usize::from(self.code())].get_or_init(compute),
+        }
     }
 
     /// Returns the distribution's numeric code. Custom tables are identified by a separate tag.

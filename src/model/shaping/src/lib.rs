@@ -29,6 +29,7 @@ mod htb_classes;
 mod impairment;
 mod incoming_path;
 mod jitter_distribution;
+mod jitter_wander;
 mod kernel_capabilities;
 mod markov_chain;
 mod netem_deviation;
@@ -78,6 +79,7 @@ pub use impairment::{
 pub use impairment_summary::beyond_delay;
 pub use incoming_path::IncomingPath;
 pub use jitter_distribution::{Distribution, TABLE_SCALE, UnknownDistribution};
+pub use jitter_wander::{JitterMemory, JitterWander};
 pub use kernel_capabilities::{
     Backend, BackendChoice, BackendChoiceError, CapabilityStatus, CaptureKind, KernelCapabilities,
     choose,

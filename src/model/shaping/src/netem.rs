@@ -1,7 +1,8 @@
 //! [`NetemOptions`]: the options of a netem qdisc, and the queue length that a delay needs.
 
-use super::Distribution;
+use super::access_link::{FRAME, MIN_DEFAULT_FRAMES};
 use super::custom_distribution::CustomQuantileTable;
+use super::{AccessLink, Distribution, QueueConfig};
 use longhaul_core::units::{Delay, Rate, Span};
 
 /// Rate that a queue must sustain for the whole delay without drops: 10 Gbit/s.
@@ -163,17 +164,13 @@ pub fn limit_at(rate: Rate, delay: Delay) -> u32 {
     packets(rate, delay, MIN_LIMIT_AT_RATE)
 }
 
-/// Returns the number of packets that may wait for a rate without an explicit queue.
-pub(crate) fn default_queue_length(rate: Option<Rate>, delay: Delay) -> u32 {
-    let in_flight = rate.map_or(0, |rate| bits_in_flight(rate, delay)) / PACKET_BITS;
-    u32::try_from((in_flight / 4).clamp(MIN_LIMIT_AT_RATE, MAX_LIMIT)).unwrap_or(u32::MAX)
-}
-
 /// Returns netem's limit at `rate`. It includes the packets in flight, so it must allow for the
 /// smallest ones.
 pub(crate) fn limit_with_rate(rate: Rate, delay: Delay) -> u32 {
     let in_flight = bits_in_flight(rate, delay).div_ceil(SMALLEST_FRAME_BITS);
-    let packets = in_flight + u128::from(default_queue_length(Some(rate), delay));
+    let queue = QueueConfig::DEFAULT;
+    let waiting = AccessLink { rate, queue }.room() / FRAME;
+    let packets = in_flight + u128::from(waiting.max(MIN_DEFAULT_FRAMES));
     u32::try_from(packets.min(MAX_LIMIT)).unwrap_or(u32::MAX)
 }
 

@@ -22,6 +22,8 @@ pub enum NetemDeviation {
     Fragments,
     ReorderingWithRate,
     Queue,
+    Jitter,
+    JitterCorrelation,
     RateChange,
     RandomStateChange,
     WholeSegments,
@@ -54,7 +56,14 @@ impl NetemDeviation {
             ),
             (
                 Self::Queue,
-                impairments.any(|path| path.rate.is_some_and(|rate| rate <= MAX_LINE_RATE)),
+                impairments
+                    .clone()
+                    .any(|path| path.rate.is_some_and(|rate| rate <= MAX_LINE_RATE)),
+            ),
+            (Self::Jitter, impairments.clone().any(distorts_jitter)),
+            (
+                Self::JitterCorrelation,
+                impairments.any(|path| path.jitter.correlation != Probability::ZERO),
             ),
             (Self::WholeSegments, row.splits_on_hit()),
             (Self::LongDelay, longest_delay(row) > MAX_AWAITED_DELAY),
@@ -149,12 +158,19 @@ fn shares_with_service(row: &Row) -> bool {
     }
     by_prefix.values().any(|services| {
         services.iter().any(|(wider, path)| {
-            (path.rate.is_some() || path.keep_order || depends_on_earlier_packets(path))
+            (path.rate.is_some()
+                || path.keep_order == Some(true)
+                || depends_on_earlier_packets(path))
                 && services
                     .iter()
                     .any(|(service, _)| service != wider && wider.covers(service))
         })
     })
+}
+
+/// Returns `true` unless a path has no jitter, or independent draws that no rate puts in order.
+fn distorts_jitter(path: &Impairment) -> bool {
+    path.wanders() || (path.jitter.span != Span::ZERO && path.rate.is_some())
 }
 
 fn depends_on_earlier_packets(impairment: &Impairment) -> bool {
@@ -177,6 +193,8 @@ impl fmt::Display for NetemDeviation {
             }
             Self::ReorderingWithRate => "netem lets reordered packets exceed the rate limit",
             Self::Queue => "netem has a longer queue on rate-limited paths, because it also counts packets in flight",
+            Self::Jitter => "netem's jitter reorders packets, or with a rate or `keepOrder: true` lengthens the delays of a dense stream",
+            Self::JitterCorrelation => "in netem, a correlation of the jitter has almost no effect",
             Self::WholeSegments => "netem decides loss, duplication and corruption for whole segments of up to 64 KiB, so TCP runs too fast",
             Self::LongDelay => "when a delay of over 1 s ends, netem cannot send its packets early, and drops those that it still holds after 5 s",
             Self::ShorterDelay => "when a delay falls, netem lets later packets overtake earlier ones",

@@ -1,12 +1,9 @@
 //! Random per-packet decisions, shared by the delay line and the simulator.
 
-use std::sync::Arc;
-
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::{Jitter, LossChain, NetemOptions, NetemProbability, TABLE_SCALE};
-use longhaul_core::units::Span;
 
 /// Random state of a path: its generator, the previous values of correlated draws, and the Markov
 /// loss state.
@@ -19,8 +16,6 @@ pub struct PathRandomState {
     corrupt: PreviousDecision,
     reorder: PreviousDecision,
     state: LossState,
-    /// Jitter table, cached to avoid a lookup per packet. `None` without jitter.
-    jitter_table: Option<Arc<[i16]>>,
 }
 
 /// States of netem's Markov loss models. The Gilbert–Elliott model only uses `Good` and
@@ -33,7 +28,7 @@ enum LossState {
     LostAlone,
 }
 
-/// A source of random numbers that are correlated with their predecessor.
+/// A source of random numbers that repeat their predecessor with the chance `correlation`.
 #[derive(Debug, Clone)]
 struct CorrelatedRandom {
     correlation: u32,
@@ -67,7 +62,6 @@ impl PathRandomState {
             corrupt: PreviousDecision::new(&mut rng, netem.corrupt),
             reorder: PreviousDecision::new(&mut rng, netem.reorder),
             state: LossState::Good,
-            jitter_table: (netem.jitter > Span::ZERO).then(|| netem.distribution.table()),
             rng,
         }
     }
@@ -87,7 +81,6 @@ impl PathRandomState {
     /// losses.
     pub fn update(&mut self, netem: &NetemOptions) {
         self.jitter.correlation = netem.delay_correlation;
-        self.jitter_table = (netem.jitter > Span::ZERO).then(|| netem.distribution.table());
         if matches!(netem.chain, Some(LossChain::Gilbert(_)))
             && self.state != LossState::LostInBurst
         {
@@ -140,21 +133,6 @@ impl PathRandomState {
         self.reorder.next(netem.reorder, &mut self.rng)
     }
 
-    /// Returns the delay of the next packet in nanoseconds. It can be negative if the jitter is
-    /// large.
-    pub fn delays(&mut self, netem: &NetemOptions) -> i64 {
-        let mean = i64::try_from(netem.delay.as_nanos()).unwrap_or(i64::MAX);
-        mean.saturating_add(self.strays(netem))
-    }
-
-    /// Returns the deviation of the next packet's delay from the mean, in nanoseconds.
-    pub fn strays(&mut self, netem: &NetemOptions) -> i64 {
-        match &self.jitter_table {
-            Some(table) => offset(table, netem.jitter, self.jitter.draw(&mut self.rng)),
-            None => 0,
-        }
-    }
-
     /// Returns the next packet's random number for [`Jitter::offset`].
     pub fn draw_jitter(&mut self) -> u32 {
         self.jitter.draw(&mut self.rng)
@@ -164,13 +142,15 @@ impl PathRandomState {
 impl Jitter {
     /// Returns the deviation from the mean delay, in nanoseconds, for a random number.
     pub fn offset(&self, draw: u32) -> i64 {
-        offset(&self.distribution.table(), self.span, draw)
+        let table = self.distribution.table();
+        self.scale(table[draw as usize % table.len()])
     }
-}
 
-fn offset(table: &[i16], jitter: Span, draw: u32) -> i64 {
-    let jitter = i64::try_from(jitter.as_nanos()).unwrap_or(i64::MAX);
-    jitter.saturating_mul(table[draw as usize % table.len()].into()) / i64::from(TABLE_SCALE)
+    /// Converts an entry of the distribution's table to nanoseconds.
+    pub(crate) fn scale(&self, entry: i16) -> i64 {
+        let span = i64::try_from(self.span.as_nanos()).unwrap_or(i64::MAX);
+        span.saturating_mul(entry.into()) / i64::from(TABLE_SCALE)
+    }
 }
 
 impl CorrelatedRandom {
@@ -181,16 +161,10 @@ impl CorrelatedRandom {
         }
     }
 
-    /// Returns a weighted mean of the previous draw and a fresh random number.
-    #[allow(clippy::cast_possible_truncation)] // a weighted mean of two numbers of 32 bits
     fn draw(&mut self, rng: &mut ChaCha8Rng) -> u32 {
-        let fresh = u64::from(rng.next_u32());
-        if self.correlation == 0 {
-            return fresh as u32;
+        if self.correlation == 0 || rng.next_u32() > self.correlation {
+            self.last = rng.next_u32();
         }
-        let weight = u128::from(self.correlation) + 1;
-        let mixed = u128::from(fresh) * ((1 << 32) - weight) + u128::from(self.last) * weight;
-        self.last = (mixed >> 32) as u32;
         self.last
     }
 }

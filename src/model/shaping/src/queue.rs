@@ -15,6 +15,8 @@ use longhaul_core::units::{DeclaredUnit, Span, scaled_decimal};
 pub(crate) use serialized::{QueueSettings, SerializedQueue};
 pub use syntax::{QueueDocument, is_discipline};
 
+pub(crate) const DEFAULT_WAIT: Span = Span::from_millis(100);
+
 /// The rule by which a queue drops, marks and orders packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "SerializedQueue", into = "SerializedQueue")]
@@ -102,8 +104,8 @@ pub enum QueueError {
 }
 
 impl QueueConfig {
-    /// Default queue of an access link.
-    pub const DEFAULT: Self = Self::time(Span::from_millis(100));
+    /// Default queue of every rate. It [grows](crate::AccessLink::effective_queue) at low rates.
+    pub const DEFAULT: Self = Self::time(DEFAULT_WAIT);
 
     /// Returns a tail-drop queue in which no packet waits longer than `wait`.
     pub const fn time(wait: Span) -> Self {

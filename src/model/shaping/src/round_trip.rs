@@ -13,6 +13,7 @@ impl Impairment {
         let mut both = Self {
             delay: Delay::from_nanos(self.delay.as_nanos() + opposite.delay.as_nanos()),
             jitter: combined_jitter(self.jitter.clone(), opposite.jitter.clone()),
+            keep_order: (self.keep_order).or(opposite.keep_order.filter(|keeps| !keeps)),
             ..self
         };
         let mut rest = Self {
@@ -20,7 +21,7 @@ impl Impairment {
             jitter: Jitter::default(),
             // Without a delay no packet can overtake another.
             reorder: None,
-            keep_order: false,
+            keep_order: None,
             ..opposite
         };
         if let Some(loss) = combined_loss(self.loss, opposite.loss) {

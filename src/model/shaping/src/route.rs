@@ -165,9 +165,10 @@ impl Impairment {
                 path.queue = link.queue;
             }
         }
-        let keeps_order = route.is_shared || !route.is_imported;
-        let has_jitter = route.links().any(|link| link.jitter.span != Span::ZERO);
-        path.keep_order |= keeps_order && has_jitter && path.reorder.is_none();
+        let jittery = route.links().filter(|link| link.jitter.span != Span::ZERO);
+        let keeps_order = jittery.map(Self::wanders).min();
+        let keeps_order = keeps_order.filter(|keeps| !keeps || path.reorder.is_none());
+        path.keep_order = path.keep_order.or(keeps_order);
         if route.is_broken() {
             path.loss = Probability::ONE.into();
             path.duplicate = CorrelatedProbability::default();

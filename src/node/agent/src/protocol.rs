@@ -377,6 +377,9 @@ pub struct BackendCounters {
     /// they hold none. netem does not report this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cut_wait_ns: Option<u64>,
+    /// The time until the delays of all held packets have ended, likewise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held_wait_ns: Option<u64>,
     /// Packets that left the user-space delay line more than a millisecond late, because the
     /// machine was too busy. netem does not report this.
     pub late: u64,

@@ -29,10 +29,13 @@ pub(crate) struct BottleneckConfig {
 
 impl BottleneckConfig {
     pub(crate) fn from_impairment(impairment: &Impairment) -> Option<Self> {
-        Some(Self {
+        let link = AccessLink {
             rate: impairment.rate?,
             queue: impairment.effective_queue(),
+        };
+        Some(Self {
             deliveries: impairment.deliveries.clone(),
+            ..link.into()
         })
     }
 }
@@ -41,7 +44,7 @@ impl From<AccessLink> for BottleneckConfig {
     fn from(link: AccessLink) -> Self {
         Self {
             rate: link.rate,
-            queue: link.queue,
+            queue: link.effective_queue(),
             deliveries: None,
         }
     }

@@ -39,6 +39,8 @@ pub struct LineCounters {
     pub uplink_wait: Option<Span>,
     /// Time until cut paths have delivered their earlier packets, or `None` if they hold none.
     pub cut_wait: Option<Span>,
+    /// Time until the delays of all held packets have ended, or `None` if there are none.
+    pub held_wait: Option<Span>,
     /// Captured packets dropped because of the memory limit.
     pub dropped_memory: u64,
     /// Captured packets lost because the real interface did not accept them.
@@ -82,6 +84,8 @@ pub(crate) struct AtomicCounters {
     pub(crate) uplink_free: AtomicU64,
     /// The due time of the last packet on a cut path, or 0 if there is none.
     pub(crate) cut_due: AtomicU64,
+    /// The latest due time of any packet so far.
+    pub(crate) last_due: AtomicU64,
     pub(crate) dropped_memory: AtomicU64,
     pub(crate) dropped_emit: AtomicU64,
     pub(crate) dropped_unsupported: AtomicU64,
@@ -175,6 +179,10 @@ impl SenderStatus {
                 .then(|| MonotonicTime::from_nanos(free).since(timestamp_conversion::now())),
             cut_wait: (cut_due > 0)
                 .then(|| MonotonicTime::from_nanos(cut_due).since(timestamp_conversion::now())),
+            held_wait: (held > 0).then(|| {
+                MonotonicTime::from_nanos(read(&numbers.last_due))
+                    .since(timestamp_conversion::now())
+            }),
             dropped_memory: read(&numbers.dropped_memory),
             dropped_emit: read(&numbers.dropped_emit),
             dropped_capture: read(&numbers.dropped_capture),

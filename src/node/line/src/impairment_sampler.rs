@@ -1,9 +1,10 @@
-//! Decides at random what happens to a packet, with netem's algorithms. Performs no I/O.
+//! Decides at random what happens to a packet. Performs no I/O.
 //!
 //! Each effect has its own random sequence, from which every packet draws when it enters its path.
 //! With a seed, a change of one effect therefore leaves the others' decisions as they were.
 
-use longhaul_shaping::{Corruption, Impairment, NetemOptions, PathRandomState};
+use crate::monotonic_time::MonotonicTime;
+use longhaul_shaping::{Corruption, Impairment, JitterWander, NetemOptions, PathRandomState};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RandomImpairment {
@@ -27,7 +28,7 @@ impl RandomImpairment {
     pub(crate) fn is_equal(self, a: &Impairment, b: &Impairment) -> bool {
         match self {
             Self::Loss => a.loss == b.loss,
-            Self::Jitter => a.jitter == b.jitter,
+            Self::Jitter => a.jitter == b.jitter && a.wanders() == b.wanders(),
             Self::Duplicate => a.duplicate == b.duplicate,
             Self::Corrupt => a.corrupt == b.corrupt,
             Self::Reorder => a.reorder == b.reorder,
@@ -43,6 +44,7 @@ pub(crate) struct RandomState {
     /// The generators of each effect, for original packets and for duplicates. They are created on
     /// first use.
     generators: [[Option<Box<PathRandomState>>; 2]; RandomImpairment::ALL.len()],
+    wander: Option<Box<JitterWander>>,
     /// Number of packets since the last reordered one.
     in_order: u32,
 }
@@ -194,10 +196,32 @@ impl ImpairmentSampler<'_> {
         self.draw(RandomImpairment::Corrupt, of, PathRandomState::damages)
     }
 
-    pub(crate) fn jitter(&mut self, of: PacketCopy) -> Option<u32> {
+    fn jitter(&mut self, of: PacketCopy) -> Option<u32> {
         self.draw(RandomImpairment::Jitter, of, |dice, _| {
             Some(dice.draw_jitter())
         })
+    }
+
+    /// Returns the deviation from the mean delay, in nanoseconds, of a packet whose delay begins at
+    /// `now`. `draw` is its random number, unless the path had no jitter when it arrived.
+    pub(crate) fn jitter_offset(
+        &mut self,
+        impairment: &Impairment,
+        now: MonotonicTime,
+        draw: Option<u32>,
+    ) -> i64 {
+        let Some(owner) = self.owners[RandomImpairment::Jitter as usize] else {
+            return 0;
+        };
+        let draw = draw.or_else(|| self.jitter(PacketCopy::Original));
+        let (jitter, draw) = (&impairment.jitter, draw.unwrap_or_default());
+        if !impairment.wanders() {
+            return jitter.offset(draw);
+        }
+        let wander =
+            (self.states[owner].wander).get_or_insert_with(|| Box::new(JitterWander::new(jitter)));
+        wander.update(jitter);
+        wander.offset(now.as_nanos(), draw)
     }
 
     pub(crate) fn timing(&mut self, of: PacketCopy) -> PacketTiming {

@@ -396,6 +396,8 @@ impl InterfaceSender {
             .max(on_links)
             .map_or(0, MonotonicTime::as_nanos);
         numbers.cut_due.store(cut_due, Ordering::Relaxed);
+        let last_due = self.schedule.last_due.as_nanos();
+        numbers.last_due.store(last_due, Ordering::Relaxed);
         numbers.held.store(self.held() as u64, Ordering::Release);
     }
 }

@@ -6,7 +6,7 @@
 //!
 //! A packet with a constant delay goes straight into a heap by due time. Packets of one path leave
 //! in the order of their capture stamps, whatever the order in which they were offered, unless
-//! there is jitter without a rate, reordering, or flow queuing. That also holds when the table is
+//! there is independent jitter, reordering, or flow queuing. That also holds when the table is
 //! replaced.
 
 mod bottlenecks;
@@ -28,7 +28,7 @@ use self::reorder_prevention::OrderingBounds;
 use super::bottleneck::{Bottleneck, DropCounts};
 use super::fragment_cache::FragmentCache;
 use super::frame_parser::{Flow, LinkFraming, LinkLayer};
-use super::impairment_sampler::{ImpairmentSampler, PacketCopy, PacketTiming, RandomState};
+use super::impairment_sampler::{ImpairmentSampler, PacketTiming, RandomState};
 use super::monotonic_time::MonotonicTime;
 use super::neighbours::{Neighbour, Neighbours};
 use super::path_table::{PathIndex, PathTable};
@@ -125,6 +125,8 @@ pub(crate) struct PacketScheduler<T> {
     removed_due: MonotonicTime,
     /// The latest due time of a packet whose path may have been cut since it was sent.
     cut_due: MonotonicTime,
+    /// The latest due time of any packet so far.
+    pub(crate) last_due: MonotonicTime,
     timings: FragmentCache<PacketTiming>,
     hanging: HangingConnections<T>,
     heap: BinaryHeap<HeldPacket<T>>,
@@ -167,6 +169,7 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
             ordering_bounds: Vec::new(),
             removed_due: MonotonicTime::START,
             cut_due: MonotonicTime::START,
+            last_due: MonotonicTime::START,
             timings: FragmentCache::default(),
             hanging: HangingConnections::new(),
             heap: BinaryHeap::new(),
@@ -332,14 +335,14 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
                 hops: Arc::clone(hops),
                 advance: now.since(due),
                 flow: packet.flow.map_or(0, |flow| flow.hash()),
-                keeps_order: impairment.jitter.span != Span::ZERO
-                    && (impairment.keep_order || impairment.rate.is_some()),
+                keeps_order: impairment.wanders(),
             });
             due = due.max(now);
         }
         if let Some(bounds) = path.map(|path| &mut self.ordering_bounds[path]) {
             bounds.last_due = bounds.last_due.max(due);
         }
+        self.last_due = self.last_due.max(due);
         self.bytes += packet.size;
         self.sequence += 1;
         self.heap.push(HeldPacket {
@@ -366,17 +369,12 @@ impl<T: SchedulablePacket> PacketScheduler<T> {
             .nominal
             .raise(now.after(impairment.delay).before(links));
         let has_jitter = impairment.jitter.span != Span::ZERO;
-        if has_jitter {
-            // The path may have got its jitter while the packet was waiting.
-            let draw = timing.jitter.or_else(|| {
-                let owners = self.path_states[self.lane_of[path]?].owners;
-                ImpairmentSampler {
-                    states: &mut self.random_states,
-                    owners,
-                }
-                .jitter(PacketCopy::Original)
-            });
-            let offset = draw.map_or(0, |draw| impairment.jitter.offset(draw));
+        if has_jitter && let Some(lane) = self.lane_of[path] {
+            let mut sampler = ImpairmentSampler {
+                states: &mut self.random_states,
+                owners: self.path_states[lane].owners,
+            };
+            let offset = sampler.jitter_offset(impairment, now, timing.jitter);
             due = due.shifted(offset).max(earliest);
         }
         if let Some(lane) = self.lane_of[path]

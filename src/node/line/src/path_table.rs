@@ -274,7 +274,9 @@ impl PathTable {
     }
 
     pub(crate) fn is_behind_queue(&self, path: PathIndex) -> bool {
-        self.impairment(path).is_per_packet()
+        let impairment = self.impairment(path);
+        impairment.is_per_packet()
+            || impairment.splits_for_rate()
             || self
                 .parent(path)
                 .is_some_and(|parent| self.is_behind_queue(parent))

@@ -6,11 +6,11 @@ use longhaul_matrix::DelayMatrix;
 
 use super::clock_offset::{ComparisonBasis, NodeClocks};
 use super::delay_check::{DelayCheckResult, DelayErrorBudget, DelayFinding, PathExpectation};
-use super::median_interval::{median_interval, percentile};
+use super::median_interval::{dependent_median_interval, percentile};
 use super::missing_nodes::MissingNodes;
 use super::results::{
     DelayComparison, DelayErrorSummary, DelayStatistics, PathResult, ProbeSample, Tolerance,
-    Verdict, VerdictReason, overall_verdict,
+    Verdict, VerdictReason, overall_verdict, sending_time,
 };
 
 /// Acceptable probability that a correct path fails, or still cannot be judged with the suggested
@@ -135,7 +135,8 @@ fn judge(
     let basis = clocks.basis();
     let there = expected(from, to);
     let (expected, arrived) = judged_by(basis, &there, || expected(to, from), &one_way, &rtt);
-    let result = expected.judge(&arrived, samples.len(), error_budget);
+    let duration = sending_time(samples);
+    let result = expected.judge(&arrived, samples.len(), duration, error_budget);
     let lost = samples
         .iter()
         .filter(|sample| sample.one_way.is_none() && sample.rtt.is_none())
@@ -166,7 +167,10 @@ fn judge(
         intended_rtt,
         intended_rtt_median,
         one_way: summary(&one_way),
-        one_way_ci: median_interval(&one_way),
+        one_way_ci: dependent_median_interval(
+            &one_way,
+            there.memory.inflation(one_way.len(), duration),
+        ),
         clock_bound: clocks.bound(from, to),
         rtt: summary(&rtt),
         sent: count(samples.len()),

@@ -7,10 +7,10 @@
 //! 2. If fewer than half of the expected arrivals are held, the delay is missing. If chance
 //!    explains that, the path is not judged.
 //! 3. The median is compared with the intended one, allowing for sampling error. With reordering,
-//!    only held arrivals count.
+//!    only held arrivals count. Probes whose delays depend on each other count as fewer.
 
 use longhaul_core::units::{Delay, Deviation, Span};
-use longhaul_shaping::{DelayDistribution, FractionRange, Impairment};
+use longhaul_shaping::{DelayDistribution, FractionRange, Impairment, JitterMemory};
 
 use super::chernoff_bounds::{divergence, least_probability, probes_for_half};
 use super::icmp_echo::FRAME;
@@ -29,6 +29,7 @@ pub const fn probe_length(ipv6: bool) -> usize {
 #[derive(Debug, Clone, PartialEq)]
 pub struct PathExpectation {
     pub delays: DelayDistribution,
+    pub memory: JitterMemory,
     /// Fraction of packets that skip the delay because of reordering.
     pub ahead: FractionRange,
     pub arriving: f64,
@@ -75,6 +76,7 @@ impl PathExpectation {
     pub fn constant(delay: Delay) -> Self {
         Self {
             delays: DelayDistribution::constant(delay),
+            memory: JitterMemory::default(),
             ahead: FractionRange::default(),
             arriving: 1.0,
             bursts: 1.0,
@@ -92,6 +94,7 @@ impl PathExpectation {
         Self {
             ahead: impairment.expected_ahead(&delays),
             delays,
+            memory: impairment.jitter_memory(),
             arriving: 1.0 - lost.most,
             bursts: lost.inflation,
             noise: Span::ZERO,
@@ -110,6 +113,7 @@ impl PathExpectation {
         let inflation = self.ahead.inflation.max(back.ahead.inflation);
         Self {
             delays,
+            memory: self.memory.max(back.memory),
             ahead: FractionRange {
                 least: short,
                 most: short,
@@ -136,11 +140,12 @@ impl PathExpectation {
     }
 
     /// Judges a path by `arrived`, the sorted delays of the probes that arrived out of `sent`
-    /// probes.
+    /// probes. `duration` is the time in which those were sent.
     pub(crate) fn judge(
         &self,
         arrived: &[Delay],
         sent: usize,
+        duration: Span,
         error_budget: DelayErrorBudget,
     ) -> DelayCheckResult {
         let held_from = self.delays.held_from();
@@ -156,11 +161,12 @@ impl PathExpectation {
             &self.delays,
             goes_ahead.then_some(held_from),
             judged.len(),
+            self.memory.inflation(judged.len(), duration),
             error_budget.chance,
         );
         let error = percentile(judged, 50).map(|measured| measured.deviation(median.value));
         let finding = self
-            .presence(arrived.len(), short, sent, error_budget.chance)
+            .presence(arrived.len(), short, sent, duration, error_budget.chance)
             .unwrap_or_else(|| median.finding(error, error_budget.tolerance));
         // If both checks fail, the median is the more informative finding.
         let finding = match finding {
@@ -187,6 +193,7 @@ impl PathExpectation {
         arrived: usize,
         short: usize,
         sent: usize,
+        duration: Span,
         chance: f64,
     ) -> Option<DelayFinding> {
         if self.arriving <= 0.0 {
@@ -205,7 +212,8 @@ impl PathExpectation {
         let held = (arrived - short) as f64 / arrived as f64;
         // A single held packet may be machine noise.
         let is_single = arrived - short == 1 && short > 0;
-        let probes = arrived as f64 / self.ahead.inflation.max(1.0);
+        let inflation = self.memory.inflation(arrived, duration);
+        let probes = arrived as f64 / self.ahead.inflation.max(inflation);
         let unlikely = held < share && (-probes * divergence(held, share)).exp() < chance;
         let few = held < share / 2.0 || is_single;
         match (unlikely, few) {
@@ -249,12 +257,13 @@ struct ExpectedMedian {
 }
 
 impl ExpectedMedian {
-    /// Computes the expected median delay of `arrivals` probes. If `held_from` is given, shorter
-    /// delays are excluded.
+    /// Computes the expected median delay of `arrivals` probes, of which `inflation` are worth one
+    /// independent sample. If `held_from` is given, shorter delays are excluded.
     fn new(
         delays: &DelayDistribution,
         held_from: Option<Delay>,
         arrivals: usize,
+        inflation: f64,
         chance: f64,
     ) -> Self {
         let quantile = |rank| {
@@ -267,8 +276,9 @@ impl ExpectedMedian {
         // The sample median is the order statistic of this rank.
         let rank = arrivals.div_ceil(2).max(1) as f64;
         let count = arrivals.max(1) as f64;
-        let low = quantile(least_probability(rank / count, count, chance));
-        let high = quantile(1.0 - least_probability((count - rank + 1.0) / count, count, chance));
+        let least = |share| least_probability(share, count / inflation, chance);
+        let low = quantile(least(rank / count));
+        let high = quantile(1.0 - least((count - rank + 1.0) / count));
         Self {
             value,
             below: Span::from_nanos(value.as_nanos().saturating_sub(low.as_nanos())),

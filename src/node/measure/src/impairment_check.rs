@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::chernoff_bounds::{divergence, least_probability, probes_for_half};
 use super::large::{LargePacketResult, PathRateResult};
-use super::results::{ProbeSample, Verdict};
+use super::results::{ProbeSample, Verdict, sending_time};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::{Delay, Span};
 use longhaul_shaping::{ExpectedStats, FractionRange};
@@ -388,10 +388,12 @@ fn jitter(samples: &[&ProbeSample], expected: &ExpectedStats) -> Option<Measured
         .sum::<f64>()
         / (count - 1.0))
         .sqrt();
+    let inflation = (expected.memory).inflation(delays.len(), sending_time(samples));
+    let independent = count / inflation;
     // The standard error of a standard deviation follows from the intended kurtosis.
-    let spread = ((expected.kurtosis - 1.0).max(0.1) / (4.0 * count)).sqrt();
-    let needed = jitter_needed(expected.kurtosis);
-    let judgement = if is_too_narrow(measured, expected, count) {
+    let spread = ((expected.kurtosis - 1.0).max(0.1) / (4.0 * independent)).sqrt();
+    let needed = jitter_needed(expected.kurtosis, inflation);
+    let judgement = if is_too_narrow(measured, expected, independent) {
         RangeVerdict::Outside
     } else if (delays.len() as u64) < needed {
         RangeVerdict::NotJudged { needed }
@@ -424,11 +426,12 @@ fn is_too_narrow(measured: f64, expected: &ExpectedStats, count: f64) -> bool {
 }
 
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // above zero, and a float saturates
-fn jitter_needed(kurtosis: f64) -> u64 {
+fn jitter_needed(kurtosis: f64, inflation: f64) -> u64 {
     let reach = JUDGED_Z / SHARPNESS;
     // The relative variance of a sample's standard deviation is about (kurtosis - 1) / 4n, so heavy
     // tails need more probes. This solves it for n.
-    ((reach * reach * (kurtosis - 1.0).max(0.1) / 4.0).ceil() as u64).max(MIN_PROBES)
+    let independent = reach * reach * (kurtosis - 1.0).max(0.1) / 4.0;
+    (independent.max(MIN_PROBES as f64) * inflation).ceil() as u64
 }
 
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // not negative, and delays end at minutes
@@ -573,7 +576,10 @@ mod tests {
         (0..count)
             .map(|seq| {
                 let one_way = delay().map(|ms| Delay::from_millis_f64(ms).unwrap().as_nanos());
-                crate::fixtures::sample((0, 1), seq, one_way, one_way.map(|ns| 2 * ns))
+                ProbeSample {
+                    sent_ns: u64::from(seq) * 1_000_000_000,
+                    ..crate::fixtures::sample((0, 1), seq, one_way, one_way.map(|ns| 2 * ns))
+                }
             })
             .collect()
     }
@@ -646,6 +652,32 @@ mod tests {
                 assert!(
                     narrower <= 3,
                     "{narrower} of 2,000, {count} delays, {distribution:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn dense_probes_neither_fail_nor_prove_wandering_jitter() {
+        let path = Impairment::delay(Delay::from_millis(50)).with_jitter(Jitter {
+            span: Span::from_millis(10),
+            ..Jitter::default()
+        });
+        let mut rng = ChaCha8Rng::seed_from_u64(9);
+        for interval in [100_000, 1_000_000, 5_000_000] {
+            for _ in 0..200 {
+                let mut wander = longhaul_shaping::JitterWander::new(&path.jitter);
+                let mut samples = samples(100, || None);
+                for sample in &mut samples {
+                    sample.sent_ns = u64::from(sample.seq) * interval;
+                    let offset = wander.offset(sample.sent_ns, rng.random());
+                    let nanos = path.delay.as_nanos().saturating_add_signed(offset);
+                    sample.one_way = Some(Delay::from_nanos(nanos));
+                }
+                let verdict = judged(&path, &samples).paths[0].jitter.unwrap().judgement;
+                assert!(
+                    matches!(verdict, RangeVerdict::NotJudged { .. }),
+                    "{verdict:?}"
                 );
             }
         }

@@ -11,8 +11,18 @@ const TAIL: f64 = 0.025;
 /// Its ends are two of the samples, chosen by the binomial distribution. Returns `None` for fewer
 /// than 6 samples, where even the full range covers less.
 pub fn median_interval<T: Copy>(ascending: &[T]) -> Option<(T, T)> {
+    dependent_median_interval(ascending, 1.0)
+}
+
+/// Like [`median_interval`], if `inflation` samples are worth one independent sample.
+#[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // At most the number of samples.
+pub(crate) fn dependent_median_interval<T: Copy>(
+    ascending: &[T],
+    inflation: f64,
+) -> Option<(T, T)> {
     let n = ascending.len();
-    let low = lower_rank(n)?.checked_sub(1)?;
+    let independent = (n as f64 / inflation) as usize;
+    let low = lower_rank(independent)?.checked_sub(1)? * n / independent;
     Some((ascending[low], ascending[n - 1 - low]))
 }
 

@@ -21,6 +21,12 @@ pub struct ProbeSample {
     pub rtt: Option<Rtt>,
 }
 
+/// Returns the time from the first to the last of a path's probes.
+pub(crate) fn sending_time(samples: &[&ProbeSample]) -> Span {
+    let times = samples.iter().map(|sample| sample.sent_ns);
+    Span::from_nanos(times.clone().max().unwrap_or(0) - times.min().unwrap_or(0))
+}
+
 /// The distribution of a path's delays.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DelayStatistics<T> {

@@ -51,6 +51,13 @@ pub struct TcpSocket {
     id: SocketId,
 }
 
+impl TcpSocket {
+    /// Returns `true` if the program has closed the connection, but its data may be sent again.
+    pub const fn is_abandoned(&self) -> bool {
+        self.is_closing && self.unacknowledged > 0
+    }
+}
+
 /// The TCP sockets of the network namespace in which this was opened.
 #[derive(Debug)]
 pub struct TcpSockets(RawSocket);

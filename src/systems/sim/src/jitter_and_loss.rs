@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::{Moment, Span};
 use longhaul_shaping::{
-    CorrelatedProbability, Impairment, ImpairmentField, NetemOptions, PathRandomState,
-    ReorderSettings,
+    CorrelatedProbability, Impairment, ImpairmentField, JitterWander, NetemOptions,
+    PathRandomState, ReorderSettings,
 };
 
 use super::RandomStreams;
@@ -15,12 +16,18 @@ use super::RandomStreams;
 #[derive(Debug, Clone, Default)]
 pub struct JitterAndLoss {
     nodes: usize,
-    kinds: Vec<NetemOptions>,
+    kinds: Vec<(Impairment, NetemOptions)>,
     /// For each path, its index into `kinds`, or `None` if it has no jitter or loss.
     paths: Vec<Option<usize>>,
     streams: Option<RandomStreams>,
     /// Random state of each path, created at its first packet.
-    rngs: Vec<Option<Box<PathRandomState>>>,
+    rngs: Vec<Option<Box<PathState>>>,
+}
+
+#[derive(Debug, Clone)]
+struct PathState {
+    random: PathRandomState,
+    wander: JitterWander,
 }
 
 impl JitterAndLoss {
@@ -43,7 +50,7 @@ impl JitterAndLoss {
                     return None;
                 }
                 let number = known.entry(kind.clone()).or_insert_with(|| {
-                    kinds.push(kind.netem());
+                    kinds.push((kind.clone(), kind.netem()));
                     kinds.len() - 1
                 });
                 Some(*number)
@@ -80,12 +87,14 @@ impl JitterAndLoss {
             return;
         }
         let netem = kind.netem();
-        if let Some(path_rng) = self.rngs[index].take() {
-            self.rngs[index] = Some(Box::new(path_rng.turned_to(&netem)));
+        if let Some(mut state) = self.rngs[index].take() {
+            state.random = state.random.turned_to(&netem);
+            state.wander.update(&kind.jitter);
+            self.rngs[index] = Some(state);
         }
-        let known = self.kinds.iter().position(|known| *known == netem);
+        let known = self.kinds.iter().position(|(known, _)| *known == kind);
         self.paths[index] = Some(known.unwrap_or_else(|| {
-            self.kinds.push(netem);
+            self.kinds.push((kind, netem));
             self.kinds.len() - 1
         }));
     }
@@ -100,24 +109,31 @@ impl JitterAndLoss {
     }
 
     /// Draws the next packet's deviation from the path's delay in nanoseconds, or `None` if it is
-    /// lost. Undisturbed paths consume no random numbers.
-    pub fn next(&mut self, from: NodeIndex, to: NodeIndex) -> Option<i64> {
+    /// lost. A packet without a `time` is independent of all others. Undisturbed paths consume no
+    /// random numbers.
+    pub fn next(&mut self, time: Option<Moment>, from: NodeIndex, to: NodeIndex) -> Option<i64> {
         let (Some(kind), Some(streams)) = (self.kind(from, to), self.streams) else {
             return Some(0);
         };
-        let netem = &self.kinds[kind];
+        let (path, netem) = &self.kinds[kind];
         let index = from * self.nodes + to;
-        let path_rng = self.rngs[index].get_or_insert_with(|| {
-            Box::new(PathRandomState::new(
-                netem,
-                streams.stream("path", index as u64),
-            ))
+        let state = self.rngs[index].get_or_insert_with(|| {
+            Box::new(PathState {
+                random: PathRandomState::new(netem, streams.stream("path", index as u64)),
+                wander: JitterWander::new(&path.jitter),
+            })
         });
-        if path_rng.loses(netem) {
-            None
-        } else {
-            Some(path_rng.strays(netem))
+        if state.random.loses(netem) {
+            return None;
         }
+        if path.jitter.span == Span::ZERO {
+            return Some(0);
+        }
+        let draw = state.random.draw_jitter();
+        Some(match time.filter(|_| path.wanders()) {
+            Some(time) => state.wander.offset(time.as_nanos(), draw),
+            None => path.jitter.offset(draw),
+        })
     }
 
     /// Returns the first part of an impairment that the simulator does not support, if any.
@@ -155,6 +171,7 @@ fn beyond_delay(impairment: &Impairment) -> Impairment {
     let impairment = impairment.collapsed();
     Impairment::default()
         .with_jitter(impairment.jitter)
+        .with_kept_order(impairment.keep_order.filter(|keeps| !keeps))
         .with_loss(impairment.loss)
 }
 
@@ -162,7 +179,7 @@ fn beyond_delay(impairment: &Impairment) -> Impairment {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use longhaul_core::units::{Delay, Probability, Span};
+    use longhaul_core::units::{Delay, Probability};
     use longhaul_shaping::{Distribution, Jitter, LossModel};
 
     fn jittery() -> Impairment {
@@ -185,7 +202,7 @@ mod tests {
         count: usize,
     ) -> Vec<Option<i64>> {
         (0..count)
-            .map(|_| jitter_and_loss.next(path.0, path.1))
+            .map(|_| jitter_and_loss.next(None, path.0, path.1))
             .collect()
     }
 
@@ -243,7 +260,7 @@ mod tests {
         let mut jitter_and_loss = JitterAndLoss::new(2, quiet, RandomStreams::new(7));
         assert_eq!(drawn(&mut jitter_and_loss, (1, 0), 50), vec![Some(0); 50]);
         assert!(jitter_and_loss.rngs[2].is_none());
-        assert_eq!(JitterAndLoss::default().next(0, 1), Some(0));
+        assert_eq!(JitterAndLoss::default().next(None, 0, 1), Some(0));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The simulated network: packet delays, loss and partitions.
 
 use longhaul_core::topology::NodeIndex;
-use longhaul_core::units::{Delay, Rtt, Span};
+use longhaul_core::units::{Delay, Moment, Rtt, Span};
 use longhaul_matrix::DelayMatrix;
 
 use super::{JitterAndLoss, RandomStreams};
@@ -81,12 +81,17 @@ impl SimulatedNetwork {
 
     /// Sends a packet from one node to another.
     #[inline]
-    pub fn pass(&mut self, from: NodeIndex, to: NodeIndex) -> SendOutcome {
+    pub fn pass(&mut self, now: Moment, from: NodeIndex, to: NodeIndex) -> SendOutcome {
+        self.send(Some(now), from, to)
+    }
+
+    #[inline]
+    fn send(&mut self, time: Option<Moment>, from: NodeIndex, to: NodeIndex) -> SendOutcome {
         if !self.connects(from, to) {
             return SendOutcome::Cut;
         }
         let delay = self.delays[from * self.nodes + to].as_nanos();
-        match self.jitter_and_loss.next(from, to) {
+        match self.jitter_and_loss.next(time, from, to) {
             Some(jitter) => {
                 SendOutcome::Takes(Span::from_nanos(delay.saturating_add_signed(jitter)))
             }
@@ -131,7 +136,7 @@ impl SimulatedNetwork {
     }
 
     fn probe(&mut self, from: NodeIndex, to: NodeIndex) -> Option<Rtt> {
-        match (self.pass(from, to), self.pass(to, from)) {
+        match (self.send(None, from, to), self.send(None, to, from)) {
             (SendOutcome::Takes(there), SendOutcome::Takes(back)) => {
                 Some(Rtt::from_nanos((there + back).as_nanos()))
             }
@@ -196,22 +201,22 @@ mod tests {
     fn delays_follow_matrix() {
         let mut network = network();
         assert_eq!(
-            network.pass(0, 1),
+            network.send(None, 0, 1),
             SendOutcome::Takes(Span::from_millis(10))
         );
         assert_eq!(
-            network.pass(1, 0),
+            network.send(None, 1, 0),
             SendOutcome::Takes(Span::from_millis(20))
         );
         assert_eq!(
-            network.pass(1, 1),
+            network.send(None, 1, 1),
             SendOutcome::Takes(Span::from_micros(250))
         );
         assert_eq!(network.measure(0, 1), Some(Rtt::from_millis(30)));
         let other = parse("m.csv", b"0,3\n4,0\n", ReadOptions::default()).unwrap();
         network.change(&other);
         assert_eq!(
-            (network.pass(1, 0), network.measure(0, 1)),
+            (network.send(None, 1, 0), network.measure(0, 1)),
             (
                 SendOutcome::Takes(Span::from_millis(4)),
                 Some(Rtt::from_millis(7))
@@ -224,7 +229,7 @@ mod tests {
         );
         network.cut(1, true);
         assert_eq!(
-            (network.pass(0, 1), network.measure(1, 0)),
+            (network.send(None, 0, 1), network.measure(1, 0)),
             (SendOutcome::Cut, None)
         );
         assert!(network.connects(1, 1) && !network.connects(0, 1));
@@ -261,7 +266,7 @@ mod tests {
                 .with_loss(loss)
         };
         let mut network = network().disturbed(JitterAndLoss::new(2, path, RandomStreams::new(1)));
-        let outcomes: Vec<SendOutcome> = (0..1_000).map(|_| network.pass(0, 1)).collect();
+        let outcomes: Vec<SendOutcome> = (0..1_000).map(|_| network.send(None, 0, 1)).collect();
         let bounds = Span::from_millis(5)..=Span::from_millis(15);
         assert!(
             outcomes.iter().all(
@@ -271,7 +276,7 @@ mod tests {
         );
         assert!(outcomes.iter().any(|passage| *passage != outcomes[0]));
         assert_eq!(
-            (network.pass(1, 0), network.measure(0, 1)),
+            (network.send(None, 1, 0), network.measure(0, 1)),
             (SendOutcome::Lost, None)
         );
     }

@@ -40,8 +40,7 @@ impl Impairment {
         self.with("delay", &format!("{}ns", delay.as_nanos()))
     }
 
-    /// Varies the delay of each packet by up to plus or minus `jitter`. This may reorder packets,
-    /// unless `keep-order` is set.
+    /// Varies the delay by up to plus or minus `jitter`. Packets keep their order.
     pub fn jitter(self, jitter: Duration) -> Self {
         self.with("jitter", &format!("{}ns", jitter.as_nanos()))
     }
@@ -77,7 +76,7 @@ impl Impairment {
     /// |---|---|
     /// | `delay` | `60ms`, or `+5ms` to add to the current delay |
     /// | `distribution` | `normal`, `pareto`: the shape of the jitter |
-    /// | `keep-order` | `true`: jitter does not reorder packets |
+    /// | `keep-order` | `false`: jitter is independent for each packet, and reorders them |
     /// | `burst-length` | `3`: the mean number of packets that are lost in a row |
     /// | `bursts` | `{toBad: 1%, toGood: 30%, badLoss: 80%}`: Gilbert-Elliott loss |
     /// | `per-packet` | `true`: jitter and rates also act on single packets; `false`: loss hits whole TCP segments |

@@ -23,8 +23,8 @@ use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::port::{
     AdapterStatus, ClaimKind, ConnectPurpose, ConnectedTestbed, DelayFollower, DelayGap,
     DelayHolder, FaultWitness, LockOwnerSettings, MonitorEvent, NamesInFiles, NodeTracker,
-    OperationReport, RuleEditOutcome, TestbedAdapter, TestbedFacts, TestbedIdentity, TestbedLock,
-    UnresolvedDelays, change_on_agents, follow_restarts, in_order, keep_for, mismatch,
+    OperationReport, RuleEditOutcome, ServicePort, TestbedAdapter, TestbedFacts, TestbedIdentity,
+    TestbedLock, UnresolvedDelays, change_on_agents, follow_restarts, in_order, keep_for, mismatch,
     missing_entry, refresh_on_agents, regions_of, wait_for_hold,
 };
 use longhaul_testbed::transaction::MatrixRefresh;
@@ -233,6 +233,10 @@ impl TestbedAdapter for ComposeAdapter {
         }
     }
 
+    fn published_ports(&self) -> Vec<ServicePort> {
+        self.project_nodes.service_ports()
+    }
+
     fn fit(&self, table: IntendedNetwork, place: &str) -> Result<IntendedNetwork, TestbedError> {
         self.project_nodes.fit(table, place)
     }
@@ -360,6 +364,10 @@ impl FaultWitness for ComposeAdapter {
             reconciler.allow_idle(first);
         }
         Ok(())
+    }
+
+    fn reset_abandoned(&mut self) -> Result<(), TestbedError> {
+        crate::abandoned_connections::reset(&self.project_nodes)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The testbed adapter for Compose projects, and the process that follows their containers.
 
+mod abandoned_connections;
 pub mod compose;
 mod compose_adapter;
 mod compose_cli;

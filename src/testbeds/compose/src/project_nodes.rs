@@ -13,7 +13,7 @@ use longhaul_agent_client::engine::published_ports::PublishedPort;
 use longhaul_agent_client::inventory::{Engine, Inventory};
 use longhaul_network::intended::{IntendedNetwork, LookupNode};
 use longhaul_testbed::port::node_matching::{NO_REGION, REGION};
-use longhaul_testbed::port::{TestbedLock, fit_members, mismatch};
+use longhaul_testbed::port::{ServicePort, TestbedLock, fit_members, mismatch};
 use longhaul_testbed::{ErrorKind, TestbedError};
 
 /// The testbed kind under which Compose projects are locked.
@@ -60,6 +60,14 @@ fn with_adopted(
 }
 
 impl ProjectNodes {
+    pub(super) fn service_ports(&self) -> Vec<ServicePort> {
+        let ports = self.nodes.iter().flat_map(|node| {
+            let ports = self.published.get(&node.container.id).into_iter().flatten();
+            ports.map(|port| port.of_node(node.node.name.clone()))
+        });
+        ports.collect()
+    }
+
     pub(super) fn look_up(
         project: &str,
         host_region: Option<&str>,

@@ -2,19 +2,21 @@
 
 use std::sync::Arc;
 
-use super::job_evidence::FaultNotice;
+use super::control_protocol::LabRequest;
+use super::fault_owners::change_for_test;
+use super::job_evidence::{self, FaultNotice};
 use super::program_control::{ProgramStatus, RecoveryState};
 use super::{Lab, find_running, folder, program_control};
 use longhaul_core::message::results;
 use longhaul_core::sanitize::shown_path;
-use longhaul_network::intended::LookupNode;
-use longhaul_network::intended::Mtu;
+use longhaul_network::intended::{LookupNode, Mtu, Regions, RuleChange};
+use longhaul_testbed::enclosing_job::LAB_VARIABLE;
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::link_counters::SharedLinks;
 use longhaul_testbed::port::{
     AdapterStatus, ClaimKind, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayHolder,
-    FaultWitness, LockOwnerSettings, NamesInFiles, OperationReport, TestbedAdapter, TestbedFacts,
-    TestbedIdentity, TestbedLock, TestbedSelection,
+    FaultWitness, LockOwnerSettings, NamesInFiles, OperationReport, RuleEditOutcome,
+    TestbedAdapter, TestbedFacts, TestbedIdentity, TestbedLock, TestbedSelection, change_on_agents,
 };
 use longhaul_testbed::{Testbed, TestbedError};
 
@@ -97,6 +99,28 @@ impl TestbedAdapter for LabAdapter {
         Some(self.mtu)
     }
 
+    fn raise_tcp_buffers(&mut self, bytes_in_flight: u64) -> Result<(), TestbedError> {
+        Lab::connect(&self.name)?.perform(LabRequest::RaiseTcpBuffers(bytes_in_flight))
+    }
+
+    fn change(
+        &mut self,
+        testbed: &mut dyn Testbed,
+        identity: &TestbedIdentity,
+        change: &RuleChange,
+        regions: &Regions,
+    ) -> Result<RuleEditOutcome, TestbedError> {
+        let scope = self.scope(testbed.nodes());
+        let folder = folder(&self.name)?;
+        // A second terminal may end any fault.
+        let is_inside = std::env::var_os(LAB_VARIABLE).is_some_and(|name| name == *self.name);
+        if is_inside && folder.join(job_evidence::MARKER).exists() {
+            change_for_test(&folder, testbed, identity, &scope, (change, regions))
+        } else {
+            change_on_agents(testbed, identity, scope, change, regions)
+        }
+    }
+
     fn claim(
         &mut self,
         _testbed: &mut dyn Testbed,
@@ -149,10 +173,7 @@ impl FaultWitness for LabAdapter {
         &mut self,
         _testbed: &mut dyn Testbed,
     ) -> Result<Option<TrafficEvidence>, TestbedError> {
-        if !folder(&self.name)?
-            .join(super::job_evidence::MARKER)
-            .exists()
-        {
+        if !folder(&self.name)?.join(job_evidence::MARKER).exists() {
             return Ok(None);
         }
         let evidence = Lab::connect(&self.name)?.evidence()?;
@@ -168,6 +189,10 @@ impl FaultWitness for LabAdapter {
 
     fn allow_idle(&mut self, first: usize) -> Result<(), TestbedError> {
         Lab::connect(&self.name)?.allow_idle(first)
+    }
+
+    fn reset_abandoned(&mut self) -> Result<(), TestbedError> {
+        Lab::connect(&self.name)?.perform(LabRequest::ResetAbandoned)
     }
 }
 

@@ -249,9 +249,9 @@ impl Lab {
         self.exchange(LabRequest::Info).map(|_| ())
     }
 
-    /// Resets the connections that programs have closed, and whose data would still be sent again.
-    pub fn reset_abandoned(&mut self) -> Result<(), TestbedError> {
-        match self.exchange(LabRequest::ResetAbandoned)? {
+    /// Sends a request that has no result.
+    pub(super) fn perform(&mut self, request: LabRequest<&Request>) -> Result<(), TestbedError> {
+        match self.exchange(request)? {
             LabResponse::Done => Ok(()),
             other => Err(unexpected(other)),
         }

@@ -40,6 +40,8 @@ pub(super) enum LabRequest<R = Value> {
     LoopbackServers,
     /// Reset the closed connections whose data has not been acknowledged.
     ResetAbandoned,
+    /// Let one TCP connection keep this many bytes in flight.
+    RaiseTcpBuffers(u64),
     /// Forward `request` to the agent of `node`, and return its response.
     Relay {
         node: NodeIndex,

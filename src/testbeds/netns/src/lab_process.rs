@@ -23,7 +23,7 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, dup2_stderr, setsid};
 
-use super::control_protocol::{LabConfig, LabInfo, StartResult};
+use super::control_protocol::{LabConfig, LabInfo, LabOptions, StartResult};
 use super::job_evidence::EvidenceCollector;
 use super::name_mounts::NameMounts;
 use super::namespaces::{explain, fork_child, isolate, lab_namespaces, mount_system, refused};
@@ -39,7 +39,7 @@ use longhaul_core::log::{self, OrLog};
 use longhaul_core::remedy;
 use longhaul_core::topology::NodeIndex;
 use longhaul_tc::namespaces::SystemSettings;
-use longhaul_tc::tcp_sockets::TcpSockets;
+use longhaul_tc::tcp_sockets::{TcpSocket, TcpSockets};
 use longhaul_testbed::error::system;
 use longhaul_testbed::network_namespace::{NodeNamespaces, run_in};
 use longhaul_testbed::own_process::own_program;
@@ -323,6 +323,8 @@ impl InnerLabProcess<'_> {
         announce(&client, &StartResult::Ready(info.clone()));
         let host = NodeNetworks {
             nodes: networks,
+            config: self.config,
+            folder: self.folder,
             own_user_namespace: self.own_user_namespace,
             cleanup: self.cleanup,
         };
@@ -413,6 +415,8 @@ impl InnerLabProcess<'_> {
 
 struct NodeNetworks<'a> {
     nodes: Arc<[OwnedFd]>,
+    config: &'a LabConfig,
+    folder: &'a Path,
     own_user_namespace: bool,
     cleanup: &'a NodeCleanupFn,
 }
@@ -439,10 +443,19 @@ impl NodeOperations for NodeNetworks<'_> {
     fn reset_abandoned(&self) -> io::Result<()> {
         for network in self.nodes.iter() {
             run_in(network, || {
-                TcpSockets::open()?.reset(|socket| socket.is_closing && socket.unacknowledged > 0)
+                TcpSockets::open()?.reset(TcpSocket::is_abandoned)
             })?;
         }
         Ok(())
+    }
+
+    fn raise_tcp_buffers(&self, bytes_in_flight: u64) -> Result<(), TestbedError> {
+        let options = LabOptions {
+            bytes_in_flight,
+            ..self.config.options.clone()
+        };
+        let nodes = &self.nodes[..self.config.info.nodes.len()];
+        tcp_settings::configure(nodes, &options, self.folder)
     }
 
     fn agent_died(&self, node: NodeIndex) {

@@ -18,6 +18,7 @@ mod connect_filter;
 mod control_protocol;
 mod delay_gap_log;
 pub mod exec;
+mod fault_owners;
 mod feature_checks;
 mod final_lateness;
 pub mod fuzzing;

@@ -29,6 +29,7 @@ use longhaul_agent::protocol::{CancelMessage, ResponseMessage};
 use longhaul_agent::request_failure::RequestFailure;
 use longhaul_agent::supervised_process::SupervisedProcess;
 use longhaul_core::topology::NodeIndex;
+use longhaul_testbed::TestbedError;
 use longhaul_testbed::network_namespace::NodeNamespaces;
 
 const FIRST_CLIENT: u64 = 0;
@@ -42,6 +43,7 @@ pub(super) trait NodeOperations {
     fn agent_died(&self, node: NodeIndex);
     fn loopback_servers(&self) -> Vec<(NodeIndex, std::net::SocketAddr)>;
     fn reset_abandoned(&self) -> io::Result<()>;
+    fn raise_tcp_buffers(&self, bytes_in_flight: u64) -> Result<(), TestbedError>;
 }
 
 /// The sockets of a lab and its in-flight requests.
@@ -284,6 +286,12 @@ impl<'a> RequestRelay<'a> {
                     ),
                 },
             },
+            LabRequest::RaiseTcpBuffers(bytes) => match self.host.raise_tcp_buffers(bytes) {
+                Ok(()) => LabResponse::Done,
+                Err(error) => LabResponse::Failed {
+                    message: error.to_string(),
+                },
+            },
             LabRequest::Relay { node, request } => {
                 match self.relay(client, line.id, node, &request, line.log) {
                     Ok(()) => return,
@@ -505,6 +513,10 @@ mod tests {
         }
 
         fn reset_abandoned(&self) -> io::Result<()> {
+            Ok(())
+        }
+
+        fn raise_tcp_buffers(&self, _bytes_in_flight: u64) -> Result<(), TestbedError> {
             Ok(())
         }
     }

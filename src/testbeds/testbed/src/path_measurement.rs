@@ -17,9 +17,12 @@ use longhaul_measure::{
     SendLateness, collect_by,
 };
 
-/// Maximum number of attempts to start a measurement. Nodes may miss the start time on a loaded
-/// machine.
-const ATTEMPTS: u64 = 3;
+/// Number of attempts to start together. One fails on a busy machine, or if another command's
+/// measurement has come first, so this is also the number of commands that can measure at once.
+const ATTEMPTS: u64 = 10;
+
+/// The largest factor by which repeated attempts lengthen the time to get ready.
+const MAX_LEAD_FACTOR: u32 = 16;
 
 /// Minimum number of nodes for a measurement.
 const MIN_NODES: usize = 2;
@@ -190,7 +193,7 @@ impl dyn Testbed + '_ {
             let run = run ^ (attempt << 32);
             let options = MeasureOptions { run, ..options };
             match self.measure_once(nodes, options, pattern, &clocks, factor, on_start) {
-                Err(error) if error.missed_start() => factor *= 4,
+                Err(error) if error.missed_start() => factor = MAX_LEAD_FACTOR.min(4 * factor),
                 outcome => return outcome,
             }
         }
@@ -492,7 +495,7 @@ mod tests {
         assert!(starts[2].1 > 8 * starts[0].1, "{starts:?}");
         let runs: BTreeSet<u64> = starts.iter().map(|(run, _)| *run).collect();
         assert_eq!((runs.len(), starts.len()), (3, 3));
-        let error = measure_busy(Duration::ZERO, 3).0.unwrap_err().to_string();
+        let error = measure_busy(Duration::ZERO, 10).0.unwrap_err().to_string();
         assert!(
             error.contains("the common start was missed by 5s"),
             "{error}"

@@ -186,7 +186,7 @@ fn narrowest(
         return None;
     }
     if limiter == LimiterPosition::Path {
-        link.queue = intent.all.effective().queue.unwrap_or(QueueConfig::DEFAULT);
+        link.queue = intent.all.effective().effective_queue();
     }
     Some((link, limiter))
 }

@@ -1,5 +1,5 @@
-//! Spaces probes so that they overload no rate limit. All commands that measure use this. Performs
-//! no I/O.
+//! Spaces probes so that they overload no rate limit, and get independent jitter. All commands that
+//! measure use this. Performs no I/O.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -56,6 +56,7 @@ impl Pacing<'_> {
         let nodes = network.paths.len().isqrt();
         let mut interval = spacing_on_links(network, options.ipv6);
         let mut slowest = Span::ZERO;
+        let mut jitter_memory = Span::ZERO;
         let mut schedule = MAX_SCHEDULE;
         // Warm-up probes are sent in quick succession.
         if interval > options.interval {
@@ -65,6 +66,8 @@ impl Pacing<'_> {
             let path = ProbedPath::from_network(network, from, to);
             let time = path.transmission(options.ipv6).unwrap_or_default();
             slowest = slowest.max(time);
+            let pings = network.paths[from * nodes + to].pings();
+            jitter_memory = jitter_memory.max(pings.jitter_memory().span);
             let [there, back] = [(from, to), (to, from)]
                 .map(|(from, to)| network.paths[from * nodes + to].all.delay);
             let is_slow = !self.tolerance.allows(there, time)
@@ -92,7 +95,11 @@ impl Pacing<'_> {
         }
         if !self.is_interval_fixed {
             let longest = interval_for(schedule, options, nodes);
-            options.interval = interval.min(longest).max(options.interval);
+            // The margin allows for a first probe that leaves late.
+            let independent =
+                Span::from_millis((jitter_memory.as_nanos() * 11).div_ceil(10_000_000))
+                    .min(interval_for(MAX_SCHEDULE, options, nodes));
+            options.interval = interval.min(longest).max(options.interval).max(independent);
         }
         options.grace = options.grace + slowest + slowest;
         (options, interval)

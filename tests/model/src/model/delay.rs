@@ -120,7 +120,7 @@ impl History {
 }
 
 fn keeps_order(settings: &Settings) -> bool {
-    settings.keep_order || settings.link.is_some()
+    settings.keep_order || (settings.jitter == 0 && settings.link.is_some())
 }
 
 /// Returns the largest deviation from the delay. The normal table ends at four standard deviations.
@@ -161,6 +161,9 @@ pub(super) fn check(
         // Duplicates cannot be told from their originals, so neither can their draws.
         let shared =
             earlier.filter(|(jitter, _)| *jitter == settings.jitter && settings.duplicate == 0);
+        // Jitter that wanders can change between the fragments of interleaved datagrams.
+        let shared =
+            shared.filter(|(_, draw)| !settings.keep_order || matches!(draw, Draw::Reordered));
         let (least, most, may_skip) = match shared {
             Some((_, Draw::Reordered)) => (f64::INFINITY, f64::INFINITY, true),
             Some((_, Draw::Jitter(least, most))) => (least, most, false),
@@ -206,7 +209,8 @@ pub(super) fn check(
                 share(settings.reorder),
                 skipped.is_some(),
             );
-            if skipped.is_none() && settings.jitter > 0 {
+            // Delays that keep the order depend on each other.
+            if skipped.is_none() && settings.jitter > 0 && !settings.keep_order {
                 count_jitter(&settings, &window, arrival.at, tolerance, statistics);
             }
         }

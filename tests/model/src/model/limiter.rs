@@ -6,6 +6,11 @@ use super::{Node, Packet};
 use crate::scenario::{DEFAULT_LIMIT, Link, Network, Queue};
 use crate::traffic::ETHERNET_HEADER;
 
+const DEFAULT_QUEUE: Queue = Queue::Millis(100);
+
+/// The bytes that the default queue holds at any rate.
+const MIN_DEFAULT_BYTES: f64 = 4.0 * 1_514.0;
+
 const CODEL_INTERVAL: f64 = 100.0;
 
 /// Sender, receiver, IP version and port. Only `fq_codel` has more than one flow.
@@ -79,7 +84,7 @@ pub(super) fn serve(
 impl Limiter {
     fn queue(&self) -> Queue {
         let queue = self.link.and_then(|link| link.queue);
-        queue.unwrap_or(Queue::Packets(DEFAULT_LIMIT))
+        queue.unwrap_or(DEFAULT_QUEUE)
     }
 
     fn is_in_outage(&self) -> bool {
@@ -179,6 +184,11 @@ impl Limiter {
         let is_full = self.waiting >= DEFAULT_LIMIT;
         match self.queue() {
             Queue::Packets(limit) => self.waiting >= limit,
+            Queue::Millis(100) if !self.is_in_outage() => node.is_later(
+                wait,
+                f64::max(100.0, MIN_DEFAULT_BYTES / self.speed),
+                self.now,
+            ),
             Queue::Millis(limit) => node.is_later(wait, f64::from(limit), self.now),
             Queue::Bytes(limit) => {
                 // A byte counts as sent from its first bit.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Node, Packet, access_link, serve};
+use super::{Node, Packet, serve};
 use crate::scenario::{HOPS, NODES, Network, Routing, others, pairs};
 use crate::statistics::Statistics;
 
@@ -119,7 +119,9 @@ fn cross(node: &mut Node, hop: usize, mut packets: Vec<Packet>) -> Vec<Packet> {
         .collect();
     // A link that has failed has an empty queue.
     let limit = |network: &Network| {
-        access_link(network.hops[hop].link).filter(|_| !network.hops[hop].is_failed)
+        network.hops[hop]
+            .link
+            .filter(|_| !network.hops[hop].is_failed)
     };
     let mut arrivals: Vec<Packet> = Vec::new();
     for packet in serve(node, packets, limit, |_| None) {

@@ -10,9 +10,7 @@ mod limiter;
 mod links;
 mod loss;
 
-use crate::scenario::{
-    Link, NAMES, NODES, Network, PORTS, Path, Queue, SERVICES, Scenario, others,
-};
+use crate::scenario::{NAMES, NODES, Network, PORTS, Path, SERVICES, Scenario, others};
 use crate::statistics::Statistics;
 use crate::traffic::{Arrival, Run, Switch};
 use limiter::serve;
@@ -68,14 +66,6 @@ pub(crate) fn compare(
         receiver.map_err(|error| format!("downlink of {name}: {error}"))?;
     }
     Ok(total)
-}
-
-/// Fills in the default queue of `up` and `down`.
-fn access_link(link: Option<Link>) -> Option<Link> {
-    link.map(|link| Link {
-        queue: link.queue.or(Some(Queue::Millis(100))),
-        ..link
-    })
 }
 
 /// Returns whether a packet was among the `seen` arrivals, or `None` if only its duplicate may be.
@@ -165,7 +155,7 @@ impl<'a> Node<'a> {
                 *passed = (arrived || receivers.iter().any(|to| !may_drop[*to])).then_some(arrived);
             }
         }
-        let link = |network: &Network| access_link(network.up[from]);
+        let link = |network: &Network| network.up[from];
         serve(self, packets, link, |packet| passed[packet.frame])
     }
 
@@ -224,7 +214,7 @@ impl<'a> Node<'a> {
             ..self.packet(arrival.frame)
         });
         let arrivals = arrivals.collect();
-        let link = |network: &Network| access_link(network.down[to]);
+        let link = |network: &Network| network.down[to];
         let departures = serve(&mut self, arrivals, link, |packet| survived(packet, &seen));
         self.settle(&departures);
         self.check_times(&departures, &seen);

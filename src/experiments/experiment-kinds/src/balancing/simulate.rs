@@ -284,7 +284,7 @@ impl<'a> SimulationState<'a> {
     /// Sends or resends a request to its instance.
     fn transmit(&mut self, now: Moment, slot: u32) {
         let (from, to) = self.endpoints(slot);
-        match self.network.pass(from, to) {
+        match self.network.pass(now, from, to) {
             SendOutcome::Takes(delay) => self.queue.at(now + delay, SimulationEvent::Arrive(slot)),
             SendOutcome::Lost => self.retry(now, slot),
             SendOutcome::Cut => self.lose(slot),
@@ -344,7 +344,7 @@ impl<'a> SimulationState<'a> {
         if !instance.is_open() {
             // No process listens, so the request is refused at once. If the refusal is lost, the
             // request is resent.
-            match self.network.pass(instance.node, node) {
+            match self.network.pass(now, instance.node, node) {
                 SendOutcome::Takes(delay) => {
                     self.requests[slot].served = true;
                     self.schedule_end(now + delay, slot, Ending::Failed);
@@ -376,7 +376,7 @@ impl<'a> SimulationState<'a> {
     fn leave_instance(&mut self, sent: Moment, slot: u32) {
         let (client, instance) = self.endpoints(slot);
         let deadline = self.requests[slot].sent + self.plan.timeout;
-        match self.network.pass(instance, client) {
+        match self.network.pass(sent, instance, client) {
             SendOutcome::Takes(delay) if sent + delay <= deadline => {
                 self.schedule_end(sent + delay, slot, Ending::Answered);
             }

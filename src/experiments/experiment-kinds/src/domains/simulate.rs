@@ -129,7 +129,7 @@ impl SimulatedGroup<'_> {
         for output in outputs {
             match output {
                 ManagerOutput::Send(to, bytes) => {
-                    if let SendOutcome::Takes(delay) = self.network.pass(node, to) {
+                    if let SendOutcome::Takes(delay) = self.network.pass(now, node, to) {
                         self.queue
                             .at(now + delay, SimulationEvent::Packet(node, to, bytes));
                     }

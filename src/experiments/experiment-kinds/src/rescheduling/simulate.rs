@@ -308,7 +308,7 @@ impl<'a> SimulatedApplication<'a> {
             ),
         };
         self.loss.note_message((from, to), bytes);
-        if let SendOutcome::Takes(time) = self.network.pass(from, to) {
+        if let SendOutcome::Takes(time) = self.network.pass(now, from, to) {
             let transfer = self
                 .rates
                 .send(now, (from, to), u64::from(bytes) + HTTP_HEADER_BYTES);

@@ -205,7 +205,7 @@ pub(crate) struct TopologyDocument {
     /// Distribution of the jitter: `uniform`, `normal`, `pareto` or `paretonormal`.
     #[cfg_attr(feature = "schema", schemars(extend("words" = Distribution::ALL.map(|it| it.to_string()))))]
     pub(super) distribution: Option<Located<FromStrValue<Distribution>>>,
-    /// Correlation of each delay with the previous one.
+    /// Chance that a packet gets the delay of the previous one.
     pub(super) jitter_correlation: Option<Located<FromStrValue<Probability>>>,
     /// Share of packets that every path loses, such as 0.5%.
     pub(super) loss: Option<Located<FromStrValue<Probability>>>,

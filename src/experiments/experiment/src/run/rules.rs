@@ -196,6 +196,16 @@ const CORRECTIONS: &[Correction] = &[
             (effects.iter()).any(|effect| plan.has_field(&format!("{effect}Correlation")))
         },
     },
+    Correction {
+        rules: Rules(9),
+        error: "jitter reordered packets, or lengthened the delays of a dense stream",
+        affects: plans::has_jitter,
+    },
+    Correction {
+        rules: Rules(9),
+        error: "a `rate` without a `queue` held 1,000 packets, or TCP's buffers could not fill it",
+        affects: plans::limits_rates,
+    },
 ];
 
 /// The errors that affect a stored run. It is displayed as a list of them.

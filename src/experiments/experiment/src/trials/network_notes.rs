@@ -14,7 +14,7 @@ impl Plan {
         let mut notes = self.profile_notes().unwrap_or_default();
         for point in &self.points {
             for topology in &point.topologies {
-                let own = self.topology_notes(topology).into_iter();
+                let own = topology_notes(topology).into_iter();
                 notes.extend(own.map(|note| format!("topology {}: {note}", topology.name)));
             }
             notes.extend(point.scenario.notes());
@@ -69,15 +69,11 @@ impl Plan {
                 .collect(),
         )
     }
+}
 
-    fn topology_notes(&self, topology: &Topology) -> Vec<String> {
-        let Some(intended) = &topology.impaired else {
-            return topology.matrix.remarks().to_vec();
-        };
-        let mut notes = intended.input_notes();
-        if !self.testbed.is_simulated() {
-            notes.extend(intended.long_queue_remark());
-        }
-        notes
+fn topology_notes(topology: &Topology) -> Vec<String> {
+    match &topology.impaired {
+        Some(intended) => intended.input_notes(),
+        None => topology.matrix.remarks().to_vec(),
     }
 }

@@ -150,8 +150,8 @@ impl AccessProfile {
     pub(super) fn disturb(self, path: &mut Impairment) {
         if self.0.jitter_ms > 0 {
             path.jitter.span = path.jitter.span + Span::from_millis(self.0.jitter_ms);
-            // A radio link delays packets unevenly, but in order.
-            path.keep_order = path.reorder.is_none();
+            // A radio link keeps the order, also with netem.
+            path.keep_order = path.keep_order.or(path.reorder.is_none().then_some(true));
         }
         self.scale_delivery(path, self.delivered());
     }
@@ -161,7 +161,8 @@ impl AccessProfile {
         if self.0.jitter_ms > 0 {
             path.jitter.span =
                 (path.jitter.span).saturating_sub(Span::from_millis(self.0.jitter_ms));
-            path.keep_order &= path.jitter.span > Span::ZERO;
+            path.keep_order =
+                (path.keep_order).filter(|keeps| !keeps || path.jitter.span > Span::ZERO);
         }
         self.scale_delivery(path, 1.0 / self.delivered());
     }

@@ -44,6 +44,8 @@ pub(super) fn impairment(effects: LinkEffects, jitter: JitterShape) -> Impairmen
             distribution,
             ..Jitter::default()
         })
+        // The source tools give their jitter to netem.
+        .with_kept_order((effects.jitter != Span::ZERO).then_some(false))
         .with_loss(match effects.loss {
             Probability::ZERO => LossModel::None,
             loss => LossModel::Random(CorrelatedProbability::new(loss)),

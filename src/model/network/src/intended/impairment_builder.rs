@@ -62,7 +62,7 @@ impl<'a> ImpairmentBuilder<'a> {
         // Options alone must not send an otherwise unimpaired path through the backend.
         let mut bare = impairment
             .clone()
-            .with_kept_order(false)
+            .with_kept_order(None)
             .with_per_packet(false);
         if bare.is_nothing() {
             bare.whole_segments = false;
@@ -153,9 +153,9 @@ impl Rule {
             value(self.corrupt_correlation),
         );
         path.reorder = self.reorder(path.reorder)?;
-        let was_kept = path.keep_order && path.reorder.is_none();
-        path.keep_order = self.keep_order.map_or(was_kept, |at| at.value);
-        if path.keep_order {
+        let before = (path.keep_order).filter(|keeps| !keeps || path.reorder.is_none());
+        path.keep_order = self.keep_order.map(|at| at.value).or(before);
+        if path.keep_order == Some(true) {
             path.reorder = None;
         }
         if let Some(rate) = self.rate {

@@ -49,10 +49,13 @@ fn load(matrix: &str, rules: &str) -> IntendedNetwork {
 #[test]
 fn a_file_has_the_same_network_directly_and_as_matrix() {
     for (text, expected) in [
-        (KOLLAPS, "20ms jitter 2ms normal loss 1% rate 5mbit"),
+        (
+            KOLLAPS,
+            "20ms jitter 2ms normal loss 1% out of order rate 5mbit",
+        ),
         (
             CONTAINERLAB,
-            "9ms jitter 1ms uniform corrupt 2% rate 800kbit",
+            "9ms jitter 1ms uniform corrupt 2% out of order rate 800kbit",
         ),
         (SHADOW, "15ms rate 9mbit uplink 5mbit queue 100ms"),
         (

@@ -34,7 +34,7 @@ pub(crate) struct ImpairmentProvenance {
     /// The burst length, which the impairment does not show if it has no loss.
     burst_length: Option<BurstLength>,
     /// The options that an otherwise unimpaired path does not show.
-    keep_order: bool,
+    keep_order: Option<bool>,
     per_packet: Option<bool>,
 }
 
@@ -74,7 +74,7 @@ impl ImpairmentProvenance {
             self.own.retain(|field| !fields.contains(field));
         }
         self.burst_length = rule.burst_length.map(|at| at.value.0).or(self.burst_length);
-        self.keep_order = rule.keep_order.map_or(self.keep_order, |at| at.value);
+        self.keep_order = rule.keep_order.map(|at| at.value).or(self.keep_order);
         self.per_packet = rule.per_packet.map(|at| at.value).or(self.per_packet);
     }
 
@@ -91,7 +91,9 @@ impl ImpairmentProvenance {
     /// Sets the options of the rules on an impairment that has an effect.
     pub(crate) fn restore_options(&self, impairment: &mut Impairment) {
         if !impairment.is_nothing() {
-            impairment.keep_order |= self.keep_order && impairment.reorder.is_none();
+            let keep_order =
+                (self.keep_order).filter(|keeps| !keeps || impairment.reorder.is_none());
+            impairment.keep_order = impairment.keep_order.or(keep_order);
             impairment.per_packet |= self.per_packet == Some(true);
             impairment.whole_segments |= self.per_packet == Some(false) && !impairment.per_packet;
         }

@@ -140,12 +140,13 @@ rule_fields! {
     distribution: DistributionSpec, Jitter, "distribution",
         "Distribution of the jitter: uniform, normal, pareto or paretonormal";
     jitter_correlation: FromStrValue<Probability>, Jitter, "jitter correlation",
-        "Correlation of each delay with the previous one";
+        "Chance that a packet gets the delay of the previous one";
     spread: FlowSpread, Delay, "spread",
         "Random delay offset that stays fixed for each flow, such as 3ms (up to plus or minus \
          3ms)\n\n\
          It may also be a list of quantiles, such as '[-1ms, 0ms, 4ms]'.";
-    keep_order: bool, Reorder, "keep order", "Keep jitter from reordering packets: true or false";
+    keep_order: bool, Reorder, "keep order",
+        "With false, each packet gets an independent jitter, and may overtake others";
     loss: FromStrValue<Probability>, Loss, "loss", "Share of packets that are lost, such as 1%";
     burst_length: FromStrValue<BurstLength>, Loss, "burst length",
         "Mean number of packets that are lost in a row, such as 3";

@@ -29,8 +29,10 @@ impl fmt::Display for Impairment {
             write_share(f, "reorder", share)?;
             write!(f, " gap {gap}")?;
         }
-        if self.keep_order {
-            f.write_str(" in order")?;
+        match self.keep_order {
+            Some(true) => f.write_str(" in order")?,
+            Some(false) if self.jitter.span != Span::ZERO => f.write_str(" out of order")?,
+            _ => {}
         }
         // A queue implies the setting.
         if self.per_packet && self.queue.is_none() {

@@ -2,7 +2,10 @@
 
 use super::Impairment;
 use crate::{LossModel, Route};
-use longhaul_core::units::Probability;
+use longhaul_core::units::{Probability, Rate};
+
+/// The rate at which a segment of 64 KiB takes a tenth of the default queue.
+const MIN_SEGMENT_RATE: Rate = Rate::from_bits_per_second(50_000_000);
 
 impl Impairment {
     /// Returns `true` if all offloaded segments are split, so that each wire packet is impaired
@@ -12,6 +15,11 @@ impl Impairment {
             || self.queue.is_some()
             || self.uplink.is_some()
             || self.shared_route().is_some_and(Route::has_memory)
+    }
+
+    /// Returns `true` if the rate is so low that whole segments would overfill its queue.
+    pub fn splits_for_rate(&self) -> bool {
+        !self.whole_segments && self.rate.is_some_and(|rate| rate < MIN_SEGMENT_RATE)
     }
 
     /// Returns `true` if loss, duplication or corruption is decided for each packet of a segment.

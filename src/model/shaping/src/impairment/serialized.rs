@@ -29,7 +29,6 @@ const PER_PACKET_QUEUE: u32 = u32::MAX;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "struct Impairment")]
-#[allow(clippy::struct_excessive_bools)] // The settings are independent.
 pub(super) struct StoredImpairment {
     delay: Delay,
     #[serde(default)]
@@ -45,8 +44,7 @@ pub(super) struct StoredImpairment {
     #[serde(default)]
     corrupt: CorrelatedProbability,
     reorder: Option<ReorderSettings>,
-    #[serde(default)]
-    keep_order: bool,
+    keep_order: Option<bool>,
     #[serde(default)]
     per_packet: bool,
     #[serde(default)]
@@ -89,7 +87,7 @@ impl TryFrom<StoredImpairment> for Impairment {
     fn try_from(mut stored: StoredImpairment) -> Result<Self, Self::Error> {
         if stored.reorder == Some(KEEP_ORDER) {
             stored.reorder = None;
-            stored.keep_order = true;
+            stored.keep_order = Some(true);
         }
         let queue = match stored.queue {
             None => None,
@@ -173,7 +171,7 @@ mod tests {
             r#""reorder":{"share":{"probability":0,"correlation":0},"gap":0}"#,
             json!({"keep_order": true}),
             &Impairment {
-                keep_order: true,
+                keep_order: Some(true),
                 ..Impairment::default()
             },
         );

@@ -77,12 +77,12 @@ impl Impairment {
         Self { stream, ..self }
     }
 
-    /// Sets [`keep_order`](Self::keep_order), which replaces any reordering.
+    /// Sets [`keep_order`](Self::keep_order), where `Some(true)` removes any reordering.
     #[must_use]
-    pub fn with_kept_order(self, keep_order: bool) -> Self {
+    pub fn with_kept_order(self, keep_order: Option<bool>) -> Self {
         Self {
             keep_order,
-            reorder: self.reorder.filter(|_| !keep_order),
+            reorder: self.reorder.filter(|_| keep_order != Some(true)),
             ..self
         }
     }

@@ -289,6 +289,7 @@ impl ShapedInterface {
                 ecn_marks: traffic.ecn_marks,
                 uplink_wait_ns: traffic.uplink_wait.map(Span::as_nanos),
                 downlink_wait_ns: traffic.downlink_wait.map(Span::as_nanos),
+                held_wait_ns: traffic.held_wait.map(Span::as_nanos),
                 cut_wait_ns: traffic.cut_wait.map(Span::as_nanos),
             });
         }

@@ -390,6 +390,7 @@ fn merge_statuses(mut first: NodeStatus, second: NodeStatus) -> NodeStatus {
             early_drops: a.early_drops + b.early_drops,
             ecn_marks: a.ecn_marks + b.ecn_marks,
             late: a.late + b.late,
+            held_wait_ns: a.held_wait_ns.max(b.held_wait_ns),
             cut_wait_ns: a.cut_wait_ns.max(b.cut_wait_ns),
             ..a
         });

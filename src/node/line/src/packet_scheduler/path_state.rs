@@ -2,7 +2,7 @@
 //!
 //! A service's lane refers to the lane of its path for whatever it inherits.
 
-use longhaul_core::units::Delay;
+use longhaul_core::units::{Delay, Span};
 use longhaul_shaping::{Impairment, PacketSelector};
 
 use super::{ArrivingPacket, SchedulablePacket};
@@ -95,7 +95,11 @@ impl<T: SchedulablePacket> PathState<T> {
         let inherited_order = parent
             .filter(|parent| has_same_delays(&impairment, &parent.impairment))
             .and_then(|parent| parent.order);
-        let keeps_order = impairment.keep_order || first_stage.is_some();
+        let keeps_order = if impairment.jitter.span == Span::ZERO {
+            impairment.keep_order == Some(true) || first_stage.is_some()
+        } else {
+            impairment.wanders()
+        };
         Self {
             selector,
             owners,

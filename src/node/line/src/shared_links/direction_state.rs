@@ -28,7 +28,8 @@ pub(super) struct LinkDirectionState<T> {
     random: [RandomState; 1],
     /// For each effect that is in use, the index of `random`.
     owners: [Option<usize>; RandomImpairment::ALL.len()],
-    /// The time at which the latest packet reaches the far end. No later packet overtakes it.
+    /// The time at which the latest packet reaches the far end. Only independent jitter lets a
+    /// later packet overtake it.
     last_arrival: MonotonicTime,
     /// The same for each flow that keeps its order although its path has jitter.
     ordered_flows: HashMap<u64, MonotonicTime>,
@@ -142,18 +143,24 @@ impl<T: SchedulablePacket> LinkDirectionState<T> {
             load.longest_wait = load.longest_wait.max(wait);
         });
 
-        let draw = self.fates().jitter(PacketCopy::Original);
         let impairment = &self.hop.impairment;
-        let jitter = draw.map_or(0, |draw| impairment.jitter.offset(draw));
-        let nominal = now.after(impairment.delay).shifted(jitter);
-        self.last_arrival = self.last_arrival.max(nominal).max(now);
+        let mut fates = ImpairmentSampler {
+            states: &mut self.random,
+            owners: self.owners,
+        };
+        let jitter = fates.jitter_offset(impairment, now, None);
+        let mut arrival = now.after(impairment.delay).shifted(jitter).max(now);
+        if impairment.wanders() || impairment.jitter.span == Span::ZERO {
+            arrival = arrival.max(self.last_arrival);
+        }
+        self.last_arrival = arrival.max(self.last_arrival);
 
         let route = &mut packet.route;
         // A packet cannot arrive before it was sent, so later hops take the rest of its advance.
         // `last_arrival` excludes the advance, which lets a reordered packet overtake others.
-        let taken = route.advance.min(self.last_arrival.since(now));
+        let taken = route.advance.min(arrival.since(now));
         route.advance = route.advance.saturating_sub(taken);
-        let arrival = MonotonicTime::from_nanos(self.last_arrival.as_nanos() - taken.as_nanos());
+        let arrival = MonotonicTime::from_nanos(arrival.as_nanos() - taken.as_nanos());
         if !route.keeps_order {
             return arrival;
         }

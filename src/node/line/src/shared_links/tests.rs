@@ -312,8 +312,9 @@ fn random_effects_have_their_frequencies_and_keep_the_order() {
     );
     assert!((mean(&sparse) - 20.0).abs() < 0.1);
     assert!(sparse.iter().all(|millis| (15.0..=25.0).contains(millis)));
-    // Close packets wait for the slowest one before them.
-    assert!(mean(&run(2.0, &[(100.0, &[&link])])[0]) > 23.5);
+    // No packet waits for a slower one before it.
+    let dense = mean(&run(2.0, &[(100.0, &[&link])])[0]);
+    assert!((dense - 20.0).abs() < 1.0, "{dense}");
 }
 
 #[test]

@@ -8,8 +8,8 @@ use rand_chacha::ChaCha8Rng;
 use super::*;
 use longhaul_core::units::Probability;
 use longhaul_shaping::{
-    CorrelatedProbability, Distribution, Impairment, Jitter, NetemOptions, PathRandomState,
-    ReorderSettings,
+    CorrelatedProbability, Distribution, Impairment, Jitter, JitterWander, NetemOptions,
+    PathRandomState, ReorderSettings,
 };
 
 const TOLERANCE: Tolerance = Tolerance {
@@ -51,9 +51,12 @@ fn judge(path: &Impairment, arrived: &[f64]) -> DelayFinding {
         .collect();
     arrived.sort_unstable();
     PathExpectation::impaired(path, false)
-        .judge(&arrived, arrived.len(), ALLOWANCE)
+        .judge(&arrived, arrived.len(), SPARSE, ALLOWANCE)
         .finding
 }
+
+/// A duration in which all probes are independent.
+const SPARSE: Span = Span::from_secs(1_000_000);
 
 /// Latency of an undelayed packet, in milliseconds.
 const MISSING: f64 = 0.01;
@@ -169,12 +172,17 @@ fn noise(rng: &mut ChaCha8Rng) -> u64 {
     }
 }
 
-fn draw_delay(netem: &NetemOptions, path_rng: &mut PathRandomState, rng: &mut ChaCha8Rng) -> u64 {
+fn draw_delay(
+    path: &Impairment,
+    netem: &NetemOptions,
+    path_rng: &mut PathRandomState,
+    rng: &mut ChaCha8Rng,
+) -> u64 {
     let ahead = netem.gap > 0 && path_rng.sends_ahead(netem);
     let held = if ahead {
         0
     } else {
-        u64::try_from(path_rng.delays(netem)).unwrap_or(0)
+        (path.delay.as_nanos()).saturating_add_signed(path.jitter.offset(path_rng.draw_jitter()))
     };
     held + noise(rng)
 }
@@ -185,10 +193,10 @@ fn simulate(path: &Impairment, probes: usize, rng: &mut ChaCha8Rng) -> Vec<Delay
     let mut path_rng = PathRandomState::seeded(&netem, rng.random());
     let mut delays: Vec<Delay> = (0..probes)
         .map(|_| {
-            let first = draw_delay(&netem, &mut path_rng, rng);
+            let first = draw_delay(path, &netem, &mut path_rng, rng);
             let is_duplicated = rng.random::<f64>() < path.duplicate.probability.as_f64();
             Delay::from_nanos(if is_duplicated {
-                first.min(draw_delay(&netem, &mut path_rng, rng))
+                first.min(draw_delay(path, &netem, &mut path_rng, rng))
             } else {
                 first
             })
@@ -210,7 +218,7 @@ fn only_correct_delays_pass() {
                 let found: Vec<DelayFinding> = (0..RUNS)
                     .map(|_| {
                         expected
-                            .judge(&simulate(path, probes, &mut rng), probes, ALLOWANCE)
+                            .judge(&simulate(path, probes, &mut rng), probes, SPARSE, ALLOWANCE)
                             .finding
                     })
                     .collect();
@@ -241,5 +249,50 @@ fn only_correct_delays_pass() {
                 assert_eq!(few, 0, "{path}, {probes} probes without any delay");
             }
         }
+    }
+}
+
+/// Returns the share of `runs` in which `expected` fails probes that are `interval` apart on `path`.
+fn failures(expected: &Impairment, path: &Impairment, probes: u64, interval: Span) -> f64 {
+    const RUNS: u32 = 1_000;
+    let budget = DelayErrorBudget {
+        tolerance: Tolerance {
+            relative: 0.0,
+            absolute: Span::ZERO,
+        },
+        chance: 0.01,
+    };
+    let expected = PathExpectation::impaired(expected, false);
+    let duration = Span::from_nanos((probes - 1) * interval.as_nanos());
+    let mut random = PathRandomState::seeded(&path.netem(), 5);
+    let failed = (0..RUNS).filter(|_| {
+        let mut wander = JitterWander::new(&path.jitter);
+        let mut delays: Vec<Delay> = (0..probes)
+            .map(|probe| wander.offset(probe * interval.as_nanos(), random.draw_jitter()))
+            .map(|offset| Delay::from_nanos(path.delay.as_nanos().saturating_add_signed(offset)))
+            .collect();
+        delays.sort_unstable();
+        expected
+            .judge(&delays, delays.len(), duration, budget)
+            .finding
+            != DelayFinding::Right
+    });
+    failed.count() as f64 / f64::from(RUNS)
+}
+
+#[test]
+fn wandering_jitter_keeps_both_error_rates() {
+    for distribution in Distribution::ALL {
+        let [right, wrong] = [50.0, 62.0].map(|delay| path(delay, 10.0, distribution.clone(), 0.0));
+        let independent = right.jitter_memory().span;
+        for (probes, parts) in [(20, 100), (20, 10), (100, 20), (20, 2), (20, 1)] {
+            let interval = Span::from_nanos(independent.as_nanos() / parts);
+            let share = failures(&right, &right, probes, interval);
+            assert!(
+                share <= 0.02,
+                "{right}, {probes} probes {interval} apart: {share}"
+            );
+        }
+        assert!(failures(&right, &wrong, 30, independent) > 0.95, "{wrong}");
     }
 }

@@ -37,6 +37,8 @@ pub struct TrafficCounters {
     pub downlink_wait: Option<Span>,
     /// Time until cut paths have delivered their earlier packets, or `None` if they hold none.
     pub cut_wait: Option<Span>,
+    /// Time until the delays of the line's packets have ended, or `None` if it holds none.
+    pub held_wait: Option<Span>,
 }
 
 impl KernelTc {
@@ -82,6 +84,7 @@ impl KernelTc {
                 uplink_wait: counters.uplink_wait,
                 downlink_wait: None,
                 cut_wait: counters.cut_wait,
+                held_wait: counters.held_wait,
             };
             if line.names.near == self.names.near {
                 return Ok(traffic);

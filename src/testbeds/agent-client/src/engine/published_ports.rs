@@ -8,8 +8,10 @@ use std::net::{IpAddr, SocketAddr};
 
 use super::inspect::Container;
 use longhaul_core::random::fnv1a;
+use longhaul_core::topology::NodeName;
 use longhaul_shaping::TransportProtocol;
 use longhaul_tc::nftables::{Hook, Rule, TableEdit};
+use longhaul_testbed::port::ServicePort;
 
 /// The chains for packets to the machine, each with the hooked chain that jumps to it.
 const ZONE: [&str; 2] = ["zone", "raw"];
@@ -34,6 +36,14 @@ impl PublishedPort {
             && outer.port() == address.port()
             && outer.is_ipv4() == address.is_ipv4()
             && (outer.ip().is_unspecified() || outer.ip() == address.ip())
+    }
+
+    pub const fn of_node(&self, node: NodeName) -> ServicePort {
+        ServicePort {
+            node,
+            own: self.port,
+            published: self.outer.port(),
+        }
     }
 
     fn rule(&self) -> Rule {

@@ -20,8 +20,8 @@ use longhaul_network::intended::{
 };
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::port::{
-    AdapterStatus, ConnectedTestbed, FaultWitness, NamesInFiles, RuleEditOutcome, TestbedAdapter,
-    TestbedFacts, TestbedIdentity, UnresolvedDelays, fit_members, mismatch,
+    AdapterStatus, ConnectedTestbed, FaultWitness, NamesInFiles, RuleEditOutcome, ServicePort,
+    TestbedAdapter, TestbedFacts, TestbedIdentity, UnresolvedDelays, fit_members, mismatch,
 };
 use longhaul_testbed::{NodeResponses, NodeRole, NodeState, Reachability, Testbed, TestbedError};
 
@@ -66,6 +66,7 @@ Err(error) => Err(format!("cannot reach the job at {MOUNT_POINT}: {error}; start
             client: self,
             selector: selector.clone(),
             nodes: testbed.description.members.clone(),
+            published: testbed.description.published.clone(),
         };
         let connector = Arc::new(move || {
             let client = Self::connect(&name)
@@ -193,6 +194,7 @@ struct RelayedProjectAdapter {
     client: Client,
     selector: ComposeSelector,
     nodes: Vec<LookupNode>,
+    published: Vec<ServicePort>,
 }
 
 impl TestbedAdapter for RelayedProjectAdapter {
@@ -206,6 +208,10 @@ impl TestbedAdapter for RelayedProjectAdapter {
             names_in_files: NamesInFiles::Own,
             advice_on_mismatch: None,
         }
+    }
+
+    fn published_ports(&self) -> Vec<ServicePort> {
+        self.published.clone()
     }
 
     fn fit(&self, table: IntendedNetwork, source: &str) -> Result<IntendedNetwork, TestbedError> {
@@ -313,5 +319,9 @@ impl FaultWitness for RelayedProjectAdapter {
         self.client
             .call(&ControlRequest::AllowIdle(first))
             .map(drop)
+    }
+
+    fn reset_abandoned(&mut self) -> Result<(), TestbedError> {
+        self.client.call(&ControlRequest::ResetAbandoned).map(drop)
     }
 }

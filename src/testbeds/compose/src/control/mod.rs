@@ -28,7 +28,7 @@ use longhaul_core::random::fnv1a;
 use longhaul_core::topology::{Node, NodeIndex, NodeName};
 use longhaul_network::intended::{EncodedTable, LookupNode, RuleChange, Rules};
 use longhaul_testbed::evidence::TrafficEvidence;
-use longhaul_testbed::port::AdapterStatus;
+use longhaul_testbed::port::{AdapterStatus, ServicePort};
 use longhaul_testbed::runtime_folder::root;
 use longhaul_testbed::{NodeResponses, Reachability};
 
@@ -51,6 +51,7 @@ pub(super) enum ControlRequest {
     Evidence,
     /// Lets the faults from this index to the latest affect nothing.
     AllowIdle(usize),
+    ResetAbandoned,
     /// Replaces the delay table, after an `apply` by the test of `ci`.
     Apply {
         table: Box<EncodedTable>,
@@ -102,6 +103,7 @@ pub(super) struct ProjectDescription {
     pub(super) nodes: Vec<Node>,
     pub(super) members: Vec<LookupNode>,
     pub(super) machine: Option<NodeIndex>,
+    pub(super) published: Vec<ServicePort>,
     /// The ways from each node to each node, over IPv4 and IPv6.
     pub(super) ways: Vec<Vec<[Reachability; 2]>>,
 }

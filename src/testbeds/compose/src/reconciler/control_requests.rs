@@ -67,6 +67,11 @@ impl Reconciler {
                 self.allow_idle(first);
                 Ok(ControlReply::Evidence(None))
             }
+            ControlRequest::ResetAbandoned => {
+                let nodes = self.project_nodes();
+                nodes.map_or(Ok(()), crate::abandoned_connections::reset)?;
+                Ok(ControlReply::Evidence(None))
+            }
             ControlRequest::Survey => {
                 let nodes = self.project_nodes().cloned().unwrap_or_default();
                 survey(&self.project, &nodes, true).map(ControlReply::Survey)
@@ -129,6 +134,7 @@ impl Reconciler {
             nodes: testbed.nodes().to_vec(),
             members: project_nodes.nodes(),
             machine: testbed.machine(),
+            published: project_nodes.service_ports(),
             ways: (0..count).map(ways_from).collect(),
         })
     }

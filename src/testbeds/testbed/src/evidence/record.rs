@@ -103,10 +103,7 @@ impl FaultRecord {
                 "counting needs nftables, which `longhaul kernel build` adds for virtual time"
             }
             EffectUnit::Packets => "check that the test uses these paths while the fault lasts",
-            EffectUnit::Connections => {
-                "check that the test connects while the fault lasts, and name the server's own \
-                 port instead of a published one"
-            }
+            EffectUnit::Connections => "check that the test connects while the fault lasts",
             EffectUnit::Programs => "restart or resume the program first",
         }
     }

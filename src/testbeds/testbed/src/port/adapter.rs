@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::{
     AdapterStatus, DelayHolder, MonitorEvent, OperationReport, ReplayStorage, RuleEditOutcome,
-    TestbedIdentity, UnresolvedDelays, agent_rules, change_on_agents, keep_for, refresh_on_agents,
-    wait_for_hold,
+    ServicePort, TestbedIdentity, UnresolvedDelays, agent_rules, change_on_agents, keep_for,
+    refresh_on_agents, wait_for_hold,
 };
 use crate::effective_tcp::EffectiveTcpSettings;
 use crate::evidence::TrafficEvidence;
@@ -27,6 +27,16 @@ pub trait TestbedAdapter: Send {
     /// Returns the MTU of the nodes, if the testbed controls it.
     fn mtu(&self) -> Option<Mtu> {
         None
+    }
+
+    /// Lets one TCP connection keep this many bytes in flight, unless the user has set its buffers.
+    fn raise_tcp_buffers(&mut self, _bytes_in_flight: u64) -> Result<(), TestbedError> {
+        Ok(())
+    }
+
+    /// Returns the ports that the nodes publish on this machine.
+    fn published_ports(&self) -> Vec<ServicePort> {
+        Vec::new()
     }
 
     /// Converts a delay table between regions or services into a table between the nodes.
@@ -221,4 +231,7 @@ pub trait FaultWitness {
 
     /// Lets the faults from the index `first` to the latest affect nothing.
     fn allow_idle(&mut self, first: usize) -> Result<(), TestbedError>;
+
+    /// Resets the closed connections between the nodes whose data would still be sent again.
+    fn reset_abandoned(&mut self) -> Result<(), TestbedError>;
 }

@@ -7,6 +7,8 @@ mod members;
 mod owners;
 mod refresh;
 mod replacement;
+mod tcp_buffers;
+mod test_support;
 mod timed_change;
 
 use std::collections::BTreeSet;
@@ -277,17 +279,17 @@ impl ConnectedTestbed {
         change: &RuleChange,
         regions: &Regions,
     ) -> Result<RuleEditOutcome, TestbedError> {
-        let testbed = &mut *self.testbed;
         let outcome = self
             .adapter
-            .change(testbed, &self.identity, change, regions)?;
+            .change(&mut *self.testbed, &self.identity, change, regions)?;
+        self.follow_with_tcp_buffers(&outcome)?;
         let Some((delay, converge)) = outcome.convergence() else {
             return Ok(outcome);
         };
         std::thread::sleep(delay.as_duration());
         let later = self
             .adapter
-            .change(testbed, &self.identity, &converge, regions)?;
+            .change(&mut *self.testbed, &self.identity, &converge, regions)?;
         Ok(outcome.followed_by(later))
     }
 

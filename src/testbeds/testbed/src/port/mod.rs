@@ -26,6 +26,7 @@ mod proof;
 mod rejection;
 mod replay_store;
 mod selection;
+mod service_ports;
 pub mod testbed_lock;
 
 use std::fmt;
@@ -54,6 +55,7 @@ pub use self::proof::{CutState, PartitionCheck, PathCutCheck};
 pub use self::rejection::RejectOutcome;
 pub use self::replay_store::{ReplayStorage, ReplayStore};
 pub use self::selection::{ClusterSelection, DelayDeclaration, TestbedSelection};
+pub use self::service_ports::ServicePort;
 pub use self::testbed_lock::{
     HOLDER_VARIABLE, TestbedLock, held_error, this_command, wait_for_hold,
 };

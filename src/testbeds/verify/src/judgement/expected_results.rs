@@ -23,10 +23,6 @@ use longhaul_shaping::{
 use longhaul_testbed::phrases::pluralize;
 use longhaul_testbed::{MeasureOptions, MeasurementData};
 
-/// Probe spacing, in standard deviations of the jitter, above which probes rarely catch up with
-/// each other.
-const INDEPENDENT: u64 = 8;
-
 /// The largest MTU that the check of large packets fills.
 const MAX_CHECKED_MTU: u32 = 9_000;
 
@@ -39,9 +35,6 @@ pub struct ExpectedResults {
     crowded: usize,
     /// Paths whose probes wait for a delivery time or for the end of an outage.
     stalled: BTreeSet<(NodeIndex, NodeIndex)>,
-    /// Number of paths whose jitter cannot be verified at this probe interval, because they keep
-    /// packets in order.
-    pub(super) ordered: usize,
     network: NetworkImpairments,
     pub(super) coverage: VerificationCoverage,
     ipv6: bool,
@@ -107,16 +100,7 @@ impl ExpectedResults {
             }
 
             all.impaired.insert(path, impairment.clone());
-            let mut expected = impairment.expected(length);
-            // On a rate-limited path, a packet never overtakes the previous one, which reduces the
-            // jitter.
-            if (impairment.rate.is_some() || impairment.keep_order)
-                && probes.interval.as_nanos() < INDEPENDENT * expected.deviation.as_nanos()
-            {
-                expected.deviation = Span::ZERO;
-                all.ordered += 1;
-            }
-            all.beyond.insert(path, expected);
+            all.beyond.insert(path, impairment.expected(length));
             all.crowded += usize::from(route.is_saturated(probes.interval, 1, probes.ipv6));
         }
         all.coverage.ask_network(&network);
@@ -305,13 +289,6 @@ impl ExpectedResults {
                  delay; raise --probes to reduce it"
             )));
         }
-        if self.ordered > 0 {
-            notes.push(Message::note(format!(
-                "a rate limit keeps packets in order, which reduces the jitter of closely \
-                 spaced probes; to judge the jitter, raise --interval to {INDEPENDENT} times the \
-                 jitter"
-            )));
-        }
         notes.extend(self.crowding());
         notes
     }
@@ -421,7 +398,7 @@ mod tests {
                     from,
                     to: 1 - from,
                     seq,
-                    sent_ns: 1,
+                    sent_ns: u64::from(seq) * 1_000_000_000,
                     one_way: Some(delay),
                     rtt: None,
                 })
@@ -440,35 +417,10 @@ mod tests {
         assert_eq!(
             notes(10_000),
             [
-                "not judged: rate on 2 paths, jitter on 2 paths, distribution of jitter on 2 paths",
+                "not judged: rate on 2 paths, distribution of jitter on 2 paths",
                 "note: 2 paths are judged against the expected median, which differs from the configured delay",
-                "note: a rate limit keeps packets in order, which reduces the jitter of closely spaced probes; to judge the jitter, raise --interval to 8 times the jitter",
                 "warning: on 2 paths probes queue up because the rate limit is too low for them; raise --interval (twice the interval takes about twice as long)",
             ]
         );
-    }
-
-    #[test]
-    fn verifying_jitter_under_rate_limit_needs_sparse_probes() {
-        let matrix = longhaul_formats::parse(
-            "m",
-            b"0,50\n50,0\n",
-            longhaul_formats::ReadOptions::default(),
-        )
-        .unwrap();
-        let judged = |rate: Option<&str>, interval_ms| {
-            let mut path = Impairment::delay(matrix.delay(0, 1));
-            path.jitter.span = Span::from_millis(1);
-            path.rate = rate.map(|rate| rate.parse().unwrap());
-            let options = MeasureOptions {
-                interval: Span::from_millis(interval_ms),
-                ..MeasureOptions::default()
-            };
-            ExpectedResults::new(&matrix, |_, _| path.clone(), options).beyond[&(0, 1)].deviation
-                > Span::ZERO
-        };
-        assert!(judged(None, 2));
-        assert!(!judged(Some("100mbit"), 2));
-        assert!(judged(Some("100mbit"), 10));
     }
 }

@@ -3,11 +3,9 @@
 use std::collections::HashMap;
 
 use longhaul_agent::protocol::NodeStatus;
-use longhaul_core::message::Message;
-use longhaul_core::topology::{Node, NodeIndex, NodeName};
+use longhaul_core::topology::Node;
 use longhaul_core::units::Span;
-use longhaul_network::intended::{IntendedNetwork, long_queue_remark};
-use longhaul_shaping::{Impairment, Topology};
+use longhaul_shaping::Topology;
 use longhaul_testbed::link_counters::LinkUsage;
 use longhaul_testbed::phrases::pluralize;
 
@@ -96,46 +94,4 @@ fn usage_text(usage: &LinkUsage) -> String {
         );
     }
     parts.join(", ")
-}
-
-/// Returns a note on the path with the longest possible queueing delay, if that delay is long and
-/// the path has no explicit queue size.
-pub fn queue_note(intended: &IntendedNetwork) -> Option<Message> {
-    intended.long_queue_remark().map(Message::note)
-}
-
-/// Like [`queue_note`], for the given paths between the nodes `names`.
-pub fn queue_note_of(
-    names: &[NodeName],
-    paths: impl Iterator<Item = (NodeIndex, NodeIndex, Impairment)>,
-) -> Option<Message> {
-    long_queue_remark(names, paths).map(Message::note)
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use super::*;
-    use longhaul_formats::{ReadOptions, parse};
-    use longhaul_shaping::QueueConfig;
-
-    fn note(rate: &str, queue: Option<QueueConfig>) -> Option<String> {
-        let matrix = parse("m", b",a,b\na,0,10\nb,10,0\n", ReadOptions::default()).unwrap();
-        let beyond = Impairment::default()
-            .with_rate(Some(rate.parse().unwrap()))
-            .with_queue(queue);
-        queue_note(&IntendedNetwork::uniform(matrix, &beyond).unwrap()).map(|note| note.text)
-    }
-
-    #[test]
-    fn long_default_queue_adds_note() {
-        let long = note("1mbit", None).unwrap();
-        assert!(
-            long.contains("may wait for 12 s in the queue of the 1mbit rate limit, and 1 more path has a long queue"),
-            "{long}"
-        );
-        assert!(long.contains("--queue"), "{long}");
-        assert_eq!(note("100mbit", None), None);
-        assert_eq!(note("1mbit", Some(QueueConfig::DEFAULT)), None);
-    }
 }

@@ -11,7 +11,6 @@ mod verification_coverage;
 pub use caveats::{EmulationFaults, caveat_messages, caveats, drops_note};
 
 pub use expected_results::{ExpectedResults, lost_as_intended_note};
-pub use link_summary::shared_link_lines;
-pub use link_summary::{link_lines, queue_note, queue_note_of};
+pub use link_summary::{link_lines, shared_link_lines};
 pub use testbed_status::TestbedStatus;
 pub use verification_coverage::{NetworkProperty, UnverifiedProperty, VerificationCoverage};

@@ -232,7 +232,10 @@ impl VerificationCoverage {
                 NetworkProperty::Distribution,
                 jitter.distribution != Distribution::Uniform,
             ),
-            (NetworkProperty::KeepOrder, take(&mut rest.keep_order)),
+            (
+                NetworkProperty::KeepOrder,
+                rest.keep_order.take() == Some(true),
+            ),
             (
                 NetworkProperty::Loss,
                 has_bursts || loss.share().probability != Probability::ZERO,

@@ -51,7 +51,7 @@ impl ChainSimulation<'_> {
         let request = self.requests[slot as usize];
         let from = request.from as usize;
         let to = self.replica_costs.regions[request.host as usize % self.plan.replicas];
-        if let SendOutcome::Takes(latency) = self.network.pass(from, to) {
+        if let SendOutcome::Takes(latency) = self.network.pass(now, from, to) {
             let arrival = now + self.plan.transfer(latency);
             self.queue.at(arrival, SimulationEvent::Arrive(slot));
             return;

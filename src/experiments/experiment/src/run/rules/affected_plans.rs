@@ -51,6 +51,10 @@ pub(super) fn limits_rates(plan: &StoredPlan) -> bool {
     plan.has_packets() && (migrate::has_rates(plan.description) || plan.has_event(&["link.rate"]))
 }
 
+pub(super) fn has_jitter(plan: &StoredPlan) -> bool {
+    migrate::has_jitter(plan.description) || plan.has_event(&["link.jitter", "link.profile"])
+}
+
 pub(super) fn changes_random_effects(plan: &StoredPlan) -> bool {
     let is_random = migrate::has_jitter(plan.description) || migrate::has_damage(plan.description);
     plan.has_packets() && is_random && plan.has_event(&["matrix", "link"])

@@ -31,7 +31,7 @@ fn steps(network: &str, trace: &str) -> Vec<String> {
             None => path.clone(),
         };
         // Only links keep the order by default, and name their default queue.
-        (own.keep_order, own.queue) = (false, None);
+        (own.keep_order, own.queue) = (None, None);
         own.to_string()
     };
     (0..timeline.steps().len()).map(describe).collect()

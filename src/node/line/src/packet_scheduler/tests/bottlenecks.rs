@@ -102,7 +102,7 @@ fn rate_spaces_packets_exactly() {
 /// the test case.
 #[test]
 fn backlog_leaves_at_the_new_rate() {
-    for (rate, queue) in [("1mbit", ""), ("1mbit", "1000"), ("", "")] {
+    for (rate, queue) in [("1mbit", "20s"), ("1mbit", "1000"), ("", "1000")] {
         let mut schedule = schedule(&[]);
         schedule.replace(with_rate("10kbit", queue), MonotonicTime::START);
         let mut left = Vec::new();

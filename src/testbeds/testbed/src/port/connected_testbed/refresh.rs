@@ -42,6 +42,7 @@ impl ConnectedTestbed {
             SHARED_TOKEN.clone_into(&mut holder.token);
         }
         self.claim_to_detach(&holder)?;
+        self.fit_tcp_buffers(intended)?;
 
         let edit = if self.has_real_network() {
             // Another refresh must not add delays while the hosts' own latency is measured, and may

@@ -23,7 +23,9 @@ use longhaul_agent::replay::now_ns;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::nanos;
 use longhaul_measure::{IcmpProber, ProbeError, ProbeReport, ProbeRequest, Prober, StopSignal};
-use longhaul_shaping::{AccessLink, Backend, Impairment, PathImpairments, PathOverride};
+use longhaul_shaping::{
+    AccessLink, Backend, Impairment, PathImpairments, PathOverride, QueueConfig,
+};
 
 /// The time allowed for scheduling in successive rounds. A busy machine needs the later ones.
 const MARGINS_MS: [u64; 6] = [8, 25, 75, 250, 750, 2_000];
@@ -421,7 +423,8 @@ fn delay(impairment: &Impairment) -> Duration {
 
 fn queueing(impairment: &Impairment) -> Duration {
     let impairment = impairment.collapsed();
-    let queue = impairment.effective_queue();
+    // Waiting packets can also take the room that netem has for those in flight.
+    let queue = QueueConfig::packets(impairment.limit());
     impairment.rate.map_or(Duration::ZERO, |rate| {
         AccessLink { rate, queue }.longest_wait().as_duration()
     })

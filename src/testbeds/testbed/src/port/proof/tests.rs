@@ -79,7 +79,7 @@ fn netem_is_given_time_to_empty_a_full_queue() {
         before: PathImpairments::all(slow),
         now: PathImpairments::default(),
     }];
-    for (backend, left_ms) in [(Backend::Userspace, None), (Backend::Netem, Some(1_201))] {
+    for (backend, left_ms) in [(Backend::Userspace, None), (Backend::Netem, Some(1_892))] {
         let status = NodeStatus {
             backend: Some(backend),
             ..NodeStatus::default()

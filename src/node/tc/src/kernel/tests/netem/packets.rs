@@ -218,6 +218,7 @@ fn every_impairment_shows_in_pings() {
             (
                 with(longer.clone(), |path| {
                     path.jitter.span = Span::from_millis(20);
+                    path.keep_order = Some(false);
                 }),
                 (200, ""),
             ),
@@ -245,18 +246,18 @@ fn every_impairment_shows_in_pings() {
                 ("packets behind", ahead.times[1], 30.001..1e9),
             ],
         );
-        // 1,000 bytes take 8 ms. The last of twenty pings sent at once waits for the others, minus
+        // 1,000 bytes take 8 ms. The last of twelve pings sent at once waits for the others, minus
         // the time to send them.
         let slow = with(base.clone(), |path| {
             path.rate = Some("1mbit".parse().unwrap());
         });
-        let [slow] = measure(&lab, (&mut tc, backend), [(slow, (20, "-s 958 "))]);
+        let [slow] = measure(&lab, (&mut tc, backend), [(slow, (12, "-s 958 "))]);
         assert_within(
             backend,
             [
-                ("received", slow.received, 19.5..21.0),
+                ("received", slow.received, 11.5..13.0),
                 ("first", slow.times[0], 13.0..1e9),
-                ("last", slow.times[2], 100.001..1e9),
+                ("last", slow.times[2], 60.0..1e9),
             ],
         );
         clear(&mut tc).unwrap();
@@ -328,7 +329,7 @@ fn loss_models_and_jitter_tables_affect_pings() {
             ..Jitter::default()
         };
         let delay = Impairment::delay(Delay::from_millis(30));
-        let path = with(delay, |path| path.jitter = jitter);
+        let path = delay.with_jitter(jitter).with_kept_order(Some(false));
         let path = RowPath::to(&["10.77.0.2/32".parse().unwrap()], path);
         apply(&mut tc, &Row::from_iter([path]), backend);
         // Check individual pings: a brief stall can distort the mean, but cannot make a ping arrive
