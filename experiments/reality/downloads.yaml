@@ -18,6 +18,8 @@ timeline:
 programs:
   duration: 70s
   prepare:
+    # Unlike real hosts, a lab's nodes cache nothing by default.
+    - {on: n2, shell: true, run: 'echo 0 > /proc/sys/net/ipv4/tcp_no_metrics_save'}
     - {on: n2, shell: true, run: 'echo "$forget" > /proc/sys/net/ipv4/tcp_no_ssthresh_metrics_save'}
     - on: n2
       run: >

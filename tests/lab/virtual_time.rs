@@ -8,6 +8,7 @@ mod traffic;
 #[allow(dead_code)] // The other suites use the rest.
 mod user;
 mod virtual_changes;
+mod virtual_impairments;
 mod virtual_links;
 mod virtual_search;
 mod virtual_trials;

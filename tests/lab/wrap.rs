@@ -406,8 +406,10 @@ fn parallel_tests_cannot_end_each_others_faults() {
         sh -ec 'longhaul partition --only 81; longhaul reject 83; longhaul set --only 84 --loss 5%
             echo > started; read go < checked; longhaul heal; longhaul set --clear; :' >&2 &
         read go < started
-        sh -c 'for command in "partition --only 82" heal "heal --only 82" "set --clear" \
-                "reject 83" "reject 83 --clear"; do longhaul $command >&2; echo $?; done'
+        sh -c 'for command in "partition --only 82" heal "heal --only 82" "set --clear" clear \
+                "set --only 85 --loss 1%" "set --only 85 --clear" "set --loss 1% --for 9s" \
+                "set --only 84 --loss 0%" "reject 83 --for 1s" "reject 83" "reject 83 --clear"
+            do longhaul $command >&2; echo $?; done'
         longhaul status | grep -c -e "tcp:8[134]"
         echo > checked; wait $!; echo $?
         sh -c 'longhaul partition --only 81; :' >&2
@@ -419,8 +421,12 @@ fn parallel_tests_cannot_end_each_others_faults() {
             "--rtt 2ms",
             &["timeout", "120", "sh", "-c", SCRIPT],
         ));
-        assert_eq!(printed, "0\n2\n0\n2\n0\n2\n3\n0\n0\n", "{errors}");
-        assert!(errors.contains("which the parallel process"), "{errors}");
+        assert_eq!(
+            printed.replace('\n', " "),
+            "0 2 0 2 2 0 0 2 2 2 0 2 3 0 0 ",
+            "{errors}"
+        );
+        assert!(errors.contains("of the parallel process"), "{errors}");
     });
 }
 

@@ -4,6 +4,10 @@
 //! speed from one independent logistic target to the next. A point is then crossed in proportion to
 //! rank · (1 − rank), which is the logistic density, so the delays keep their distribution exactly,
 //! at any rate of packets.
+//!
+//! A sender that waits for replies sends more packets while the delay is short, and would see too
+//! many short delays. So while all packets find the path empty, and no order is at stake, they get
+//! independent delays. Deciding that for each packet alone would favour long delays.
 
 use std::sync::Arc;
 
@@ -11,7 +15,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::{Impairment, Jitter, TABLE_SCALE};
-use longhaul_core::units::{Probability, Span};
+use longhaul_core::units::{Delay, Probability, Span};
 
 /// The fastest change of the delay, per unit of time. A fall of 1 would still keep the order, but
 /// deliver the packets of that time at once. This one compresses a stream to at most four times its
@@ -26,6 +30,9 @@ const SLOPE_WINDOW: f64 = 0.25;
 /// the mean distance between targets, as verdicts depend on rare, long excursions.
 const INDEPENDENT_DISTANCE: f64 = 8.0;
 
+/// The time, in delays, for which packets must have found the path empty to be independent.
+const LONE_DELAYS: u64 = 32;
+
 /// The jitter of a path whose packets keep their order.
 #[derive(Debug, Clone)]
 pub struct JitterWander {
@@ -33,6 +40,8 @@ pub struct JitterWander {
     ascending: Arc<[i16]>,
     /// The time in which the state moves by one logit, in nanoseconds.
     pace: f64,
+    /// The last time at which a packet has followed one that was still on its way.
+    last_crowded: Option<u64>,
     previous: Option<PreviousPacket>,
 }
 
@@ -52,6 +61,7 @@ impl JitterWander {
             jitter: jitter.clone(),
             pace: pace(jitter),
             ascending,
+            last_crowded: None,
             previous: None,
         }
     }
@@ -60,23 +70,31 @@ impl JitterWander {
     pub fn update(&mut self, jitter: &Jitter) {
         if *jitter != self.jitter {
             *self = Self {
+                last_crowded: self.last_crowded,
                 previous: self.previous,
                 ..Self::new(jitter)
             };
         }
     }
 
-    /// Returns the deviation from the mean delay of a packet at `time`, both in nanoseconds.
+    /// Returns the deviation from the mean `delay` of a packet at `time`, both in nanoseconds.
     ///
-    /// `draw` is the packet's random number. It alone decides after a pause that no delay can
-    /// bridge. A packet with the previous one's number, such as a fragment, gets the same delay.
+    /// `draw` is the packet's random number. It alone decides where that cannot change the order.
+    /// A packet with the previous one's number, such as a fragment, gets the same delay.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // A rank is between 0 and 1.
-    pub fn offset(&mut self, time: u64, draw: u32) -> i64 {
+    pub fn offset(&mut self, delay: Delay, time: u64, draw: u32) -> i64 {
         let entries = self.ascending.len();
         let range = self.entry(entries - 1).abs_diff(self.entry(0));
-        let recent = (self.previous).filter(|previous| previous.time.abs_diff(time) < range);
-        let packet = if let Some(previous) = recent {
+        let recent = self.previous.and_then(|previous| {
             let pause = previous.time.abs_diff(time);
+            if pause < delay.as_nanos().saturating_add_signed(previous.offset) {
+                self.last_crowded = Some(time);
+            }
+            let lone_from = delay.as_nanos().saturating_mul(LONE_DELAYS);
+            let is_crowded = self.last_crowded?.abs_diff(time) <= lone_from;
+            (is_crowded && pause < range).then_some((previous, pause))
+        });
+        let packet = if let Some((previous, pause)) = recent {
             let mut packet = PreviousPacket {
                 time,
                 draw,
@@ -185,9 +203,22 @@ impl JitterMemory {
     pub fn inflation(self, packets: usize, duration: Span) -> f64 {
         let packets = packets.max(1) as f64;
         let spans = (duration.as_nanos() + 1) as f64 / self.span.as_nanos() as f64;
+        (packets / packets.min(1.0 + spans) * self.repeats()).min(packets)
+    }
+
+    /// Returns the number of packets that are surely worth `samples` independent ones, at the rate
+    /// of `packets` within `duration`.
+    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // Not negative; saturates.
+    pub fn packets_for(self, samples: f64, packets: usize, duration: Span) -> u64 {
+        let interval = (duration.as_nanos() + 1) as f64 / (packets.max(2) - 1) as f64;
+        let per_span = (self.span.as_nanos() as f64 / interval).max(1.0);
+        (samples * per_span * self.repeats()).ceil() as u64
+    }
+
+    /// Returns the factor by which repeated delays increase the variance of a mean.
+    fn repeats(self) -> f64 {
         let correlation = self.correlation.as_f64();
-        let repeats = (1.0 + correlation) / (1.0 - correlation);
-        (packets / packets.min(1.0 + spans) * repeats).min(packets)
+        (1.0 + correlation) / (1.0 - correlation)
     }
 }
 
@@ -217,7 +248,6 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::{CustomQuantileTable, Distribution, PathRandomState};
-    use longhaul_core::units::Delay;
 
     const MILLISECOND: f64 = 1e6;
 
@@ -233,7 +263,7 @@ mod tests {
         let mut random = PathRandomState::seeded(&path.netem(), 7);
         let mut wander = JitterWander::new(&path.jitter);
         (0..packets)
-            .map(|packet| wander.offset(packet * interval, random.draw_jitter()))
+            .map(|packet| wander.offset(path.delay, packet * interval, random.draw_jitter()))
             .collect()
     }
 
@@ -272,6 +302,31 @@ mod tests {
                 let ratio = measured.1 / deviation;
                 assert!((0.93..1.07).contains(&ratio), "{case}: {measured:?}");
             }
+        }
+    }
+
+    #[test]
+    fn client_that_waits_for_replies_sees_the_mean_delay() {
+        for (distribution, jitter_ms) in [
+            (Distribution::Uniform, 25),
+            (Distribution::Uniform, 50),
+            (Distribution::Normal, 25),
+            (Distribution::Normal, 50),
+        ] {
+            let path = path(distribution, Span::from_millis(jitter_ms));
+            let delay = |offset| path.delay.as_nanos().saturating_add_signed(offset);
+            let table = path.jitter.distribution.table();
+            let all = table.iter().map(|entry| delay(path.jitter.scale(*entry)));
+            let expected = all.sum::<u64>() as f64 / table.len() as f64;
+            let mut random = PathRandomState::seeded(&path.netem(), 7);
+            let mut directions = [(); 2].map(|()| JitterWander::new(&path.jitter));
+            let mut time = 0;
+            for packet in 0..100_000 {
+                let wander = &mut directions[packet % 2];
+                time += delay(wander.offset(path.delay, time, random.draw_jitter())) + 10_000;
+            }
+            let ratio = time as f64 / 100_000.0 / expected;
+            assert!((0.98..1.01).contains(&ratio), "{path}: {ratio}");
         }
     }
 
@@ -315,6 +370,10 @@ mod tests {
         let memory = path.jitter_memory();
         assert!((79..=81).contains(&(memory.span.as_nanos() / 1_000_000)));
         assert!((40.0..50.0).contains(&memory.inflation(100, short)));
+        let needed = memory.packets_for(30.0, 100, short);
+        let duration = Span::from_nanos((needed - 1) * short.as_nanos() / 99);
+        let inflation = memory.inflation(needed.try_into().unwrap(), duration);
+        assert!((30.0..32.0).contains(&(needed as f64 / inflation)));
         let independent = path.with_kept_order(Some(false)).jitter_memory();
         for inflation in [
             memory.inflation(100, long),

@@ -221,7 +221,7 @@ impl ImpairmentSampler<'_> {
         let wander =
             (self.states[owner].wander).get_or_insert_with(|| Box::new(JitterWander::new(jitter)));
         wander.update(jitter);
-        wander.offset(now.as_nanos(), draw)
+        wander.offset(impairment.delay, now.as_nanos(), draw)
     }
 
     pub(crate) fn timing(&mut self, of: PacketCopy) -> PacketTiming {

@@ -388,14 +388,15 @@ fn jitter(samples: &[&ProbeSample], expected: &ExpectedStats) -> Option<Measured
         .sum::<f64>()
         / (count - 1.0))
         .sqrt();
-    let inflation = (expected.memory).inflation(delays.len(), sending_time(samples));
-    let independent = count / inflation;
+    let duration = sending_time(samples);
+    let independent = count / expected.memory.inflation(delays.len(), duration);
     // The standard error of a standard deviation follows from the intended kurtosis.
     let spread = ((expected.kurtosis - 1.0).max(0.1) / (4.0 * independent)).sqrt();
-    let needed = jitter_needed(expected.kurtosis, inflation);
+    let needed = jitter_needed(expected.kurtosis);
     let judgement = if is_too_narrow(measured, expected, independent) {
         RangeVerdict::Outside
-    } else if (delays.len() as u64) < needed {
+    } else if independent < needed {
+        let needed = expected.memory.packets_for(needed, delays.len(), duration);
         RangeVerdict::NotJudged { needed }
     } else {
         RangeVerdict::Inside
@@ -425,13 +426,13 @@ fn is_too_narrow(measured: f64, expected: &ExpectedStats, count: f64) -> bool {
     measured * measured < least * intended * intended
 }
 
-#[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // above zero, and a float saturates
-fn jitter_needed(kurtosis: f64, inflation: f64) -> u64 {
+/// Returns the number of independent probes that a verdict on the jitter needs.
+fn jitter_needed(kurtosis: f64) -> f64 {
     let reach = JUDGED_Z / SHARPNESS;
     // The relative variance of a sample's standard deviation is about (kurtosis - 1) / 4n, so heavy
     // tails need more probes. This solves it for n.
     let independent = reach * reach * (kurtosis - 1.0).max(0.1) / 4.0;
-    (independent.max(MIN_PROBES as f64) * inflation).ceil() as u64
+    independent.max(MIN_PROBES as f64).ceil()
 }
 
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // not negative, and delays end at minutes
@@ -670,7 +671,7 @@ mod tests {
                 let mut samples = samples(100, || None);
                 for sample in &mut samples {
                     sample.sent_ns = u64::from(sample.seq) * interval;
-                    let offset = wander.offset(sample.sent_ns, rng.random());
+                    let offset = wander.offset(path.delay, sample.sent_ns, rng.random());
                     let nanos = path.delay.as_nanos().saturating_add_signed(offset);
                     sample.one_way = Some(Delay::from_nanos(nanos));
                 }

@@ -270,10 +270,17 @@ impl<'a> MeasurementSummary<'a> {
                 } else {
                     " for delays"
                 };
+                // With jitter, the errors of single probes are intended.
+                let chances = open.iter().map(|path| path.chance.0.max(path.chance.1));
+                let detail = match chances.max().filter(|chance| !chance.is_zero()) {
+                    Some(chance) => {
+                        format!("plus up to {} ms of sampling error", span_millis(chance))
+                    }
+                    None => format!("median error {} ms", span_millis(error.p50)),
+                };
                 format!(
-                    "PASS{scope}: {paths} within {} (median error {} ms)",
-                    self.tolerance(),
-                    span_millis(error.p50)
+                    "PASS{scope}: {paths} within {} ({detail})",
+                    self.tolerance()
                 )
             }
             _ if !self.judges_delays && open.iter().all(|path| path.from == open[0].from) => {

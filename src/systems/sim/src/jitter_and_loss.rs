@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use longhaul_core::topology::NodeIndex;
-use longhaul_core::units::{Moment, Span};
+use longhaul_core::units::{Delay, Moment, Span};
 use longhaul_shaping::{
     CorrelatedProbability, Impairment, ImpairmentField, JitterWander, NetemOptions,
     PathRandomState, ReorderSettings,
@@ -108,10 +108,16 @@ impl JitterAndLoss {
         self.paths.get(from * self.nodes + to).copied().flatten()
     }
 
-    /// Draws the next packet's deviation from the path's delay in nanoseconds, or `None` if it is
+    /// Draws the next packet's deviation from the path's `delay` in nanoseconds, or `None` if it is
     /// lost. A packet without a `time` is independent of all others. Undisturbed paths consume no
     /// random numbers.
-    pub fn next(&mut self, time: Option<Moment>, from: NodeIndex, to: NodeIndex) -> Option<i64> {
+    pub fn next(
+        &mut self,
+        time: Option<Moment>,
+        from: NodeIndex,
+        to: NodeIndex,
+        delay: Delay,
+    ) -> Option<i64> {
         let (Some(kind), Some(streams)) = (self.kind(from, to), self.streams) else {
             return Some(0);
         };
@@ -131,7 +137,7 @@ impl JitterAndLoss {
         }
         let draw = state.random.draw_jitter();
         Some(match time.filter(|_| path.wanders()) {
-            Some(time) => state.wander.offset(time.as_nanos(), draw),
+            Some(time) => state.wander.offset(delay, time.as_nanos(), draw),
             None => path.jitter.offset(draw),
         })
     }
@@ -179,7 +185,7 @@ fn beyond_delay(impairment: &Impairment) -> Impairment {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use longhaul_core::units::{Delay, Probability};
+    use longhaul_core::units::Probability;
     use longhaul_shaping::{Distribution, Jitter, LossModel};
 
     fn jittery() -> Impairment {
@@ -202,7 +208,7 @@ mod tests {
         count: usize,
     ) -> Vec<Option<i64>> {
         (0..count)
-            .map(|_| jitter_and_loss.next(None, path.0, path.1))
+            .map(|_| jitter_and_loss.next(None, path.0, path.1, Delay::ZERO))
             .collect()
     }
 
@@ -260,7 +266,10 @@ mod tests {
         let mut jitter_and_loss = JitterAndLoss::new(2, quiet, RandomStreams::new(7));
         assert_eq!(drawn(&mut jitter_and_loss, (1, 0), 50), vec![Some(0); 50]);
         assert!(jitter_and_loss.rngs[2].is_none());
-        assert_eq!(JitterAndLoss::default().next(None, 0, 1), Some(0));
+        assert_eq!(
+            JitterAndLoss::default().next(None, 0, 1, Delay::ZERO),
+            Some(0)
+        );
     }
 
     #[test]

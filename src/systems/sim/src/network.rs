@@ -90,11 +90,11 @@ impl SimulatedNetwork {
         if !self.connects(from, to) {
             return SendOutcome::Cut;
         }
-        let delay = self.delays[from * self.nodes + to].as_nanos();
-        match self.jitter_and_loss.next(time, from, to) {
-            Some(jitter) => {
-                SendOutcome::Takes(Span::from_nanos(delay.saturating_add_signed(jitter)))
-            }
+        let delay = self.delay(from, to);
+        match self.jitter_and_loss.next(time, from, to, delay) {
+            Some(jitter) => SendOutcome::Takes(Span::from_nanos(
+                delay.as_nanos().saturating_add_signed(jitter),
+            )),
             None => SendOutcome::Lost,
         }
     }
@@ -279,5 +279,25 @@ mod tests {
             (network.send(None, 1, 0), network.measure(0, 1)),
             (SendOutcome::Lost, None)
         );
+    }
+
+    #[test]
+    fn jitter_keeps_the_order_unless_it_is_independent() {
+        for (keep_order, is_sorted) in [(None, true), (Some(false), false)] {
+            let mut path = Impairment::delay(Delay::from_millis(10)).with_kept_order(keep_order);
+            path.jitter.span = Span::from_millis(5);
+            let paths = JitterAndLoss::new(2, |_, _| path.clone(), RandomStreams::new(1));
+            let mut network = network().disturbed(paths);
+            let (mut arrivals, mut total) = (Vec::new(), 0.0);
+            for sent in (0..20_000).map(|millis| Moment::START + Span::from_millis(millis)) {
+                let SendOutcome::Takes(delay) = network.pass(sent, 0, 1) else {
+                    panic!("a packet is lost");
+                };
+                arrivals.push(sent + delay);
+                total += delay.as_millis_f64();
+            }
+            assert_eq!(arrivals.is_sorted(), is_sorted);
+            assert!((total / 20_000.0 - 10.0).abs() < 0.25, "{total}");
+        }
     }
 }

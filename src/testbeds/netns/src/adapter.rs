@@ -1,15 +1,16 @@
 //! The testbed adapter for labs.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::control_protocol::LabRequest;
-use super::fault_owners::change_for_test;
+use super::fault_owners::{change_for_test, check_none};
 use super::job_evidence::{self, FaultNotice};
 use super::program_control::{ProgramStatus, RecoveryState};
 use super::{Lab, find_running, folder, program_control};
 use longhaul_core::message::results;
 use longhaul_core::sanitize::shown_path;
-use longhaul_network::intended::{LookupNode, Mtu, Regions, RuleChange};
+use longhaul_network::intended::{LookupNode, Mtu, NameScope, Regions, RuleChange};
 use longhaul_testbed::enclosing_job::LAB_VARIABLE;
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::link_counters::SharedLinks;
@@ -37,7 +38,9 @@ impl TestbedSelection for LabSelector {
     }
 
     fn clear(&self) -> Result<OperationReport, TestbedError> {
-        self.connect(ConnectPurpose::Inspect)?.clear()
+        let mut lab = self.connect(ConnectPurpose::Inspect)?;
+        spare_parallel_tests(&lab.identity.name.clone(), lab.testbed())?;
+        lab.clear()
     }
 
     fn members(&self) -> Result<Option<Vec<LookupNode>>, TestbedError> {
@@ -72,6 +75,20 @@ impl From<Lab> for ConnectedTestbed {
         let connector = Arc::new(move || Ok(Box::new(Lab::connect(&name)?) as Box<dyn Testbed>));
         Self::new(identity, Box::new(lab), connector, Box::new(adapter))
     }
+}
+
+/// Returns the folder of the lab `name` if this command is a part of its job. A second terminal is
+/// not, and may end any fault.
+fn enclosing_job(name: &str) -> Result<Option<PathBuf>, TestbedError> {
+    let folder = folder(name)?;
+    let is_inside = std::env::var_os(LAB_VARIABLE).is_some_and(|enclosing| enclosing == name);
+    Ok((is_inside && folder.join(job_evidence::MARKER).exists()).then_some(folder))
+}
+
+/// Refuses a command that ends all faults while a parallel test has one.
+fn spare_parallel_tests(name: &str, testbed: &mut dyn Testbed) -> Result<(), TestbedError> {
+    let scope = NameScope::new(testbed.nodes(), &Regions::default());
+    enclosing_job(name)?.map_or(Ok(()), |folder| check_none(&folder, testbed, &scope))
 }
 
 struct LabAdapter {
@@ -111,22 +128,19 @@ impl TestbedAdapter for LabAdapter {
         regions: &Regions,
     ) -> Result<RuleEditOutcome, TestbedError> {
         let scope = self.scope(testbed.nodes());
-        let folder = folder(&self.name)?;
-        // A second terminal may end any fault.
-        let is_inside = std::env::var_os(LAB_VARIABLE).is_some_and(|name| name == *self.name);
-        if is_inside && folder.join(job_evidence::MARKER).exists() {
-            change_for_test(&folder, testbed, identity, &scope, (change, regions))
-        } else {
-            change_on_agents(testbed, identity, scope, change, regions)
+        match enclosing_job(&self.name)? {
+            Some(folder) => change_for_test(&folder, testbed, identity, &scope, (change, regions)),
+            None => change_on_agents(testbed, identity, scope, change, regions),
         }
     }
 
     fn claim(
         &mut self,
-        _testbed: &mut dyn Testbed,
+        testbed: &mut dyn Testbed,
         holder: &DelayHolder,
         _kind: ClaimKind,
     ) -> Result<(), TestbedError> {
+        spare_parallel_tests(&self.name, testbed)?;
         self.lock = TestbedLock::acquire("lab", &self.name, holder, LockOwnerSettings::default())?;
         Ok(())
     }

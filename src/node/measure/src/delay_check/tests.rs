@@ -268,7 +268,13 @@ fn failures(expected: &Impairment, path: &Impairment, probes: u64, interval: Spa
     let failed = (0..RUNS).filter(|_| {
         let mut wander = JitterWander::new(&path.jitter);
         let mut delays: Vec<Delay> = (0..probes)
-            .map(|probe| wander.offset(probe * interval.as_nanos(), random.draw_jitter()))
+            .map(|probe| {
+                wander.offset(
+                    path.delay,
+                    probe * interval.as_nanos(),
+                    random.draw_jitter(),
+                )
+            })
             .map(|offset| Delay::from_nanos(path.delay.as_nanos().saturating_add_signed(offset)))
             .collect();
         delays.sort_unstable();

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::affected_services::{AffectedServices, Treatment, drops_all, impairment_of};
 use super::setting::{PathSetting, SettingEffect};
-use super::{NameScope, NodePair, Rules, paths_cut_by};
+use super::{Expiry, NameScope, NodePair, Rules, paths_cut_by};
 use longhaul_shaping::{ProtocolPorts, Row};
 
 /// The command that has caused a fault.
@@ -36,6 +36,8 @@ pub struct ActiveFault {
     pub paths: BTreeMap<NodePair, AffectedServices>,
     /// The services that the user named with `--only`.
     pub only: Vec<ProtocolPorts>,
+    /// The end of a temporary partition or rejection. That of a `set` is in its key.
+    pub until: Option<Expiry>,
 }
 
 impl Rules {
@@ -75,6 +77,7 @@ impl Rules {
                 effect: Some(effect),
                 paths: self.affected_paths(index, scope, rows, &current),
                 only: ports.only,
+                until: None,
             });
         }
         faults.extend(self.link_faults(scope, rows, &current));
@@ -96,6 +99,7 @@ impl Rules {
                 effect: None,
                 paths,
                 only: cut.ports.only.clone(),
+                until: cut.until,
             });
         }
         faults.extend(self.rejections().map(|rejection| ActiveFault {
@@ -105,6 +109,7 @@ impl Rules {
             effect: None,
             paths: BTreeMap::new(),
             only: rejection.only,
+            until: rejection.until,
         }));
         faults
     }

@@ -133,6 +133,19 @@ impl AffectedServices {
             .is_some_and(|(_, is_affected)| is_affected)
     }
 
+    /// Returns `true` if all packets that `other` affects are affected here too.
+    pub fn covers(&self, other: &Self) -> bool {
+        let mut services = self.0.keys().chain(other.0.keys());
+        services.all(|service| self.affects(service) || !other.affects(service))
+    }
+
+    /// Looks up a service, or else the narrowest one that includes it.
+    fn affects(&self, service: &ProtocolPorts) -> bool {
+        let wider = (self.0.iter()).filter(|(known, _)| known.covers(service));
+        let narrowest = wider.reduce(|a, b| if a.0.covers(b.0) { b } else { a });
+        narrowest.is_some_and(|(_, is_affected)| *is_affected)
+    }
+
     /// Returns `true` if `service` has an entry of its own, on which [`Self::includes`] can depend.
     pub fn tells_apart(&self, service: ProtocolPorts) -> bool {
         self.is_mixed() && self.0.contains_key(&service)

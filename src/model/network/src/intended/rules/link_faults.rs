@@ -76,6 +76,7 @@ impl Rules {
                 effect: None,
                 paths: paths.collect(),
                 only: Vec::new(),
+                until: None,
             });
         }
         faults

@@ -21,6 +21,7 @@ impl ActiveFault {
             effect: None,
             paths: BTreeMap::new(),
             only: Vec::new(),
+            until: None,
         }
     }
 }
