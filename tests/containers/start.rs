@@ -215,7 +215,8 @@ fn peers_apply_full_round_trip_to_agentless_node() {
                 is_about(engine.ping_ms(from, to), ms)
             });
         }
-        let measure = &[&["measure", "--json"], &hosts[..]].concat();
+        // Half of any round trip would be wrong by 10 ms or more.
+        let measure = &[&["measure", "--json", "--tolerance=5ms"], &hosts[..]].concat();
         let mut measured = engine.run(measure);
         // On a busy machine a measurement may be inconclusive.
         wait_until("a measurement is conclusive", || {

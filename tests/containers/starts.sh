@@ -23,7 +23,8 @@ until grep -q Ctrl-C said; do kill -0 $apply; sleep 0.1; done
     $engine start db
     # The kernel drops the packets that wait for an ARP request from the time when `db` was down.
     nsenter --target "$api" --net ip neighbour flush all
-    $engine exec api "${probe[@]}"
+    # BusyBox has room for 17 replies, which those to the held packets of the other ping would take.
+    nsenter --target "$api" --net ping -n -c 1 -W 20 10.89.7.100
     service web eu --detach "${idle[@]}"
     $engine exec web "${probe[@]}"
     service sidecar eu --rm --pid container:api "${image[@]}" "${probe[@]}"
@@ -35,7 +36,7 @@ code=0
 wait $apply || code=$?
 $engine rm --force proxy
 cat replies said
-[ "$(grep -cE 'time=([89][0-9]|[0-9]{3,})\.' replies)" = 3 ]
+[ "$(grep -cE 'time=([89][0-9]|[0-9]{3,})[. ]' replies)" = 3 ]
 [ $code = 1 ]
 grep '`db` exchanged 2 packets without delays with `plain`' said
 [ "$(grep -c '^warning: 2' said)" = 1 ]

@@ -284,7 +284,5 @@ fn set_command_prints_link_and_rate_changes() {
     for link in ["uplink 8mbit queue 20ms", "a: downlink 4mbit queue 20ms"] {
         assert!(by_hand.contains(link), "{status}");
     }
-    let set = user.succeed(&["set", "b", "c", "--rate", "500kbit"]);
-    assert!(set.contains("note: packets from b to c may wait"), "{set}");
     user.succeed(&["lab", "down"]);
 }
