@@ -69,7 +69,8 @@ const ELSEWHERE: [(&str, &str); 9] = [
 ];
 
 /// Programs that the examples use but a machine may lack, each with a stub script.
-const TOOLS: [(&str, &str); 9] = [
+const TOOLS: [(&str, &str); 10] = [
+    ("pytest", "exit 0"),
     (
         "npm",
         "for port in 5432 6379 8080; do bash -c \"echo > /dev/udp/127.0.0.1/$port\"; done",

@@ -272,7 +272,7 @@ impl<'a> MeasurementSummary<'a> {
                 };
                 // With jitter, the errors of single probes are intended.
                 let chances = open.iter().map(|path| path.chance.0.max(path.chance.1));
-                let detail = match chances.max().filter(|chance| !chance.is_zero()) {
+                let detail = match chances.max().filter(|chance| chance.as_nanos() > 0) {
                     Some(chance) => {
                         format!("plus up to {} ms of sampling error", span_millis(chance))
                     }

@@ -128,6 +128,15 @@ fn reach(settings: &Settings, jitter: u32) -> f64 {
     f64::from(jitter) * if settings.normal { 4.0 } else { 1.0 }
 }
 
+/// Returns `true` if a fragment must get the `draw` that an earlier one got under this `jitter`.
+fn shares_draw(settings: &Settings, (jitter, draw): (u32, Draw)) -> bool {
+    // Duplicates cannot be told from their originals, so neither can their draws. Jitter that
+    // wanders can change between the fragments of interleaved datagrams.
+    jitter == settings.jitter
+        && settings.duplicate == 0
+        && (!settings.keep_order || matches!(draw, Draw::Reordered))
+}
+
 /// Checks the arrival time of each of `departures`.
 pub(super) fn check(
     node: &mut Node,
@@ -158,12 +167,7 @@ pub(super) fn check(
             .copied()
             .filter(|_| !lane.netem);
         let jitter = earlier.map_or(0, |(jitter, _)| jitter).max(settings.jitter);
-        // Duplicates cannot be told from their originals, so neither can their draws.
-        let shared =
-            earlier.filter(|(jitter, _)| *jitter == settings.jitter && settings.duplicate == 0);
-        // Jitter that wanders can change between the fragments of interleaved datagrams.
-        let shared =
-            shared.filter(|(_, draw)| !settings.keep_order || matches!(draw, Draw::Reordered));
+        let shared = earlier.filter(|earlier| shares_draw(&settings, *earlier));
         let (least, most, may_skip) = match shared {
             Some((_, Draw::Reordered)) => (f64::INFINITY, f64::INFINITY, true),
             Some((_, Draw::Jitter(least, most))) => (least, most, false),

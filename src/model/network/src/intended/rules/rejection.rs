@@ -237,7 +237,7 @@ pub struct ActiveRejection {
     pub document: Value,
     /// The services that the user named.
     pub(super) only: Vec<ProtocolPorts>,
-    until: Option<Expiry>,
+    pub(super) until: Option<Expiry>,
 }
 
 impl fmt::Display for ActiveRejection {
