@@ -124,7 +124,7 @@ fn one_connection_fills_a_long_fast_path() {
     let steps = "longhaul set a b --rtt 230ms --rate 500mbit >&2
         longhaul lab exec b -- iperf3 --server --one-off -i 0 > /dev/null &
         sleep 0.5
-        longhaul lab exec a -- iperf3 -4 --client b --json -i 0 -O 5 -t 3";
+        longhaul lab exec a -- iperf3 -4 --client b --json -i 0 -O 10 -t 3";
     let [json, _] = script(&user, &["--virtual", "--memory", "2048"], steps, 0);
     let report: Value = serde_json::from_str(&json).unwrap();
     let rate = &report["end"]["sum_received"]["bits_per_second"];

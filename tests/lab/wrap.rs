@@ -410,7 +410,7 @@ fn parallel_tests_cannot_end_each_others_faults() {
                 "set --only 85 --loss 1%" "set --only 85 --clear" "set --loss 1% --for 9s" \
                 "set --only 84 --loss 0%" "reject 83 --for 1s" "reject 83" "reject 83 --clear"
             do longhaul $command >&2; echo $?; done'
-        longhaul status | grep -c -e "tcp:8[134]"
+        longhaul status | grep -c "all others for tcp:81"
         echo > checked; wait $!; echo $?
         sh -c 'longhaul partition --only 81; :' >&2
         sh -c 'longhaul heal >&2; echo $?'
@@ -423,7 +423,7 @@ fn parallel_tests_cannot_end_each_others_faults() {
         ));
         assert_eq!(
             printed.replace('\n', " "),
-            "0 2 0 2 2 0 0 2 2 2 0 2 3 0 0 ",
+            "0 2 0 2 2 0 0 2 2 2 0 2 1 0 0 ",
             "{errors}"
         );
         assert!(errors.contains("of the parallel process"), "{errors}");

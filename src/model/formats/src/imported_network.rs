@@ -28,6 +28,8 @@ pub struct NonDelayImpairments {
     pub jitter: Option<Grid<Span>>,
     /// True if the jitter values are standard deviations, as under the header `std`.
     pub is_jitter_deviation: bool,
+    /// True if the source tool gives the jitter to netem, which draws it for each packet.
+    pub is_jitter_independent: bool,
     pub loss: Option<Grid<Probability>>,
     pub corrupt: Option<Grid<Probability>>,
     pub rate: Option<Grid<Rate>>,

@@ -198,6 +198,7 @@ impl Topology {
             impairments: NonDelayImpairments {
                 jitter: routes.grid(self.hosts, |effects| non_zero(effects.jitter)),
                 is_jitter_deviation: self.jitter == JitterShape::Normal,
+                is_jitter_independent: true,
                 loss: routes.grid(self.hosts, |effects| non_zero(effects.loss)),
                 corrupt: routes.grid(self.hosts, |effects| non_zero(effects.corrupt)),
                 rate: routes.grid(self.hosts, |effects| effects.rate),

@@ -125,6 +125,9 @@ impl ImpairmentGrids {
                 builder.impairment.jitter.distribution = Distribution::Normal;
             }
             builder.impairment.jitter.span = span;
+            if from_table.is_none() && impairments.is_jitter_independent {
+                builder.impairment.keep_order.get_or_insert(false);
+            }
             builder.note(ImpairmentField::Jitter, location);
         }
         if let Some((loss, location)) =

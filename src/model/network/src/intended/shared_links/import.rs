@@ -215,7 +215,7 @@ fn movable(topology: &Topology, intended: &IntendedNetwork) -> PerLinkImpairment
             let links = Impairment::default().rerouted(Some(route)).collapsed();
             let intent = intended.path_intent(from, to);
             for path in intent.ports.iter().map(|(_, own)| own).chain([&intent.all]) {
-                movable.jitter &= path.jitter == links.jitter;
+                movable.jitter &= path.jitter == links.jitter && path.keep_order != Some(true);
                 movable.loss &= path.loss == links.loss;
                 movable.corrupt &= path.corrupt == links.corrupt;
             }
