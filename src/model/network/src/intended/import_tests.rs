@@ -81,7 +81,7 @@ fn imported_values_lie_between_defaults_and_rules() {
     assert_eq!(
         [(0, 1), (2, 3), (0, 2)].map(|(from, to)| network.impairment(from, to).to_string()),
         [
-            "20ms jitter 2ms normal loss 3% rate 5mbit queue 50ms",
+            "20ms jitter 2ms normal loss 3% out of order rate 5mbit queue 50ms",
             "10ms jitter 1ms uniform loss 3% rate 1mbit queue 50ms",
             "0ms loss 100%"
         ]
