@@ -60,7 +60,7 @@ fn examples_give_documented_results() {
     ] {
         assert!(links.contains(shown), "{links}");
     }
-    assert!(check(folder.path(), "two.yaml").contains("jitter 2ms pareto loss 5%"));
+    assert!(check(folder.path(), "two.yaml").contains("jitter 1ms pareto loss 5%"));
 }
 
 /// `docs/network/impairments.md` mentions every field that an impairment rule accepts, except the

@@ -410,7 +410,7 @@ fn parallel_tests_cannot_end_each_others_faults() {
                 "set --only 85 --loss 1%" "set --only 85 --clear" "set --loss 1% --for 9s" \
                 "set --only 84 --loss 0%" "reject 83 --for 1s" "reject 83" "reject 83 --clear"
             do longhaul $command >&2; echo $?; done'
-        longhaul status | grep -c "all others for tcp:81"
+        longhaul status | grep -c "^  between .* tcp:81"
         echo > checked; wait $!; echo $?
         sh -c 'longhaul partition --only 81; :' >&2
         sh -c 'longhaul heal >&2; echo $?'
