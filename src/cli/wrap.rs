@@ -37,6 +37,7 @@ use longhaul_replay::loading::wrapped_trace::{self, parse_ends};
 use longhaul_shaping::{BackendChoice, Row};
 use longhaul_testbed::Testbed;
 use longhaul_testbed::evidence::{JobEvidence, judge};
+use longhaul_testbed::port::ConnectedTestbed;
 
 /// Run a command over a slow or lossy network, including localhost.
 #[derive(Debug, Args)]
@@ -241,6 +242,9 @@ pub(super) fn run(args: &WrapArgs) -> anyhow::Result<ExitCode> {
         published: args.publish.clone(),
         capture: args.capture.as_deref().map(create_capture).transpose()?,
     };
+    if let Some(timeline) = &timeline {
+        ConnectedTestbed::from(Lab::connect(&name)?).fit_tcp_buffers_to_steps(timeline)?;
+    }
     let testbed: &mut dyn Testbed = &mut lab;
     match timeline {
         Some(timeline) => wrapped_trace::start(testbed, &timeline, &rules, &scope, &BACKENDS)?,

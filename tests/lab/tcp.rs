@@ -80,7 +80,15 @@ fn buffers_fill_the_longest_fast_path_unless_they_are_set() {
     assert_eq!(seen("wrap --rtt 230ms --down 500mbit --"), raised);
 
     user.write("long.csv", ",a,b\na,0,115\nb,115,0\n");
-    for change in ["set a b --rate 500mbit", "apply long.csv --rate 500mbit"] {
+    let trace =
+        "time,from,to,delay,rate\n0,a,b,115ms,1mbit\n0,b,a,115ms,1mbit\n1,a,b,115ms,500mbit\n";
+    user.write("trace.csv", trace);
+    assert_eq!(seen("wrap --trace trace.csv --"), raised);
+    for change in [
+        "set a b --rate 500mbit",
+        "apply long.csv --rate 500mbit",
+        "replay trace.csv",
+    ] {
         user.succeed(&["lab", "up", "long.csv", "--detach"]);
         user.succeed(&change.split(' ').collect::<Vec<_>>());
         assert_eq!(seen("lab exec b --"), raised, "{change}");

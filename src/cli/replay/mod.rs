@@ -319,6 +319,7 @@ impl ReplaySession<'_> {
             .transpose()?;
         // From here on, a signal stops the replay instead of terminating this process.
         let signals = SignalQueue::take()?;
+        testbed.fit_tcp_buffers_to_steps(timeline)?;
         testbed.testbed().reserve()?;
         let begun = self.rules(testbed).and_then(|rules| {
             let choices = args

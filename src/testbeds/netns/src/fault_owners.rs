@@ -1,7 +1,7 @@
 //! Keeps the parallel tests of one job from ending each other's faults.
 //!
 //! A fault belongs to the nearest ancestor of its command that still runs. Only that process, its
-//! ancestors and its descendants may end it. Threads of one process cannot be told apart.
+//! ancestors and its descendants may end it. All threads of a process count as one test.
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -252,7 +252,7 @@ fn only_correct_delays_pass() {
     }
 }
 
-/// Returns the share of `runs` in which `expected` fails probes that are `interval` apart on `path`.
+/// Returns how often `expected` fails probes that are `interval` apart on `path`.
 fn failures(expected: &Impairment, path: &Impairment, probes: u64, interval: Span) -> f64 {
     const RUNS: u32 = 1_000;
     let budget = DelayErrorBudget {

@@ -4,11 +4,18 @@ use super::ConnectedTestbed;
 use crate::TestbedError;
 use crate::port::RuleEditOutcome;
 use longhaul_network::intended::IntendedNetwork;
+use longhaul_network::timeline::Timeline;
+use longhaul_shaping::Impairment;
 
 impl ConnectedTestbed {
     /// Raises the nodes' TCP buffers to what `intended` needs, if the testbed controls them.
     pub fn fit_tcp_buffers(&mut self, intended: &IntendedNetwork) -> Result<(), TestbedError> {
         self.raise_tcp_buffers(|| intended.bytes_in_flight())
+    }
+
+    /// Raises them to what any step of `timeline` needs.
+    pub fn fit_tcp_buffers_to_steps(&mut self, timeline: &Timeline) -> Result<(), TestbedError> {
+        self.raise_tcp_buffers(|| most_in_flight(timeline))
     }
 
     /// Raises them to what both directions of the changed paths need.
@@ -43,9 +50,34 @@ impl ConnectedTestbed {
     }
 
     fn raise_tcp_buffers(&mut self, in_flight: impl FnOnce() -> u64) -> Result<(), TestbedError> {
-        match self.facts.tcp.is_some().then(in_flight) {
-            None | Some(0) => Ok(()),
-            Some(bytes) => self.adapter.raise_tcp_buffers(bytes),
+        if let Some(bytes @ 1..) = self.facts.tcp.is_some().then(in_flight) {
+            self.adapter.raise_tcp_buffers(bytes)?;
+            self.facts.tcp = self.adapter.facts().tcp;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the largest product of a path's rate and its round-trip time at any step, in bytes.
+fn most_in_flight(timeline: &Timeline) -> u64 {
+    let nodes = timeline.names().len();
+    let mut paths = vec![Impairment::default(); nodes * nodes];
+    let mut downlinks = vec![None; nodes];
+    let mut most = 0;
+    for update in timeline.updates() {
+        let mut changed = Vec::new();
+        for path in update.paths {
+            paths[path.from * nodes + path.to] = path.after.all;
+            changed.extend([(path.from, path.to), (path.to, path.from)]);
+        }
+        for (to, link) in update.downlinks {
+            downlinks[to] = link;
+            changed.extend((0..nodes).map(|from| (from, to)));
+        }
+        for (from, to) in changed {
+            let back = paths[to * nodes + from].delay;
+            most = most.max(paths[from * nodes + to].bytes_in_flight(downlinks[to], back));
         }
     }
+    most
 }
