@@ -99,6 +99,15 @@ fn buffers_fill_the_longest_fast_path_unless_they_are_set() {
         nodes: {a: {down: 500mbit}}\ntcp: {sendBuffer: 1MB}\n";
     user.write("net.yaml", network);
     assert_eq!(in_lab("net.yaml"), "1000000\n58000000\n1\n");
+
+    // A change that needs no larger buffers leaves a node's own settings alone.
+    user.succeed(&["lab", "up", "long.csv", "--detach"]);
+    let shrink = "echo 4096 16384 70000 > /proc/sys/net/ipv4/tcp_wmem";
+    user.succeed(&["lab", "exec", "a", "--", "sh", "-c", shrink]);
+    user.succeed(&["set", "a", "b", "--rate", "1mbit"]);
+    assert!(seen("lab exec a --").starts_with("70000\n"));
+    assert_eq!(seen("lab exec b --"), usual);
+    user.succeed(&["lab", "down"]);
 }
 
 #[test]

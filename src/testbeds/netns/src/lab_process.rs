@@ -450,10 +450,12 @@ impl NodeOperations for NodeNetworks<'_> {
     }
 
     fn raise_tcp_buffers(&self, bytes_in_flight: u64) -> Result<(), TestbedError> {
-        let options = LabOptions {
+        let mut options = LabOptions {
             bytes_in_flight,
             ..self.config.options.clone()
         };
+        // A program may have chosen another algorithm for its node since the start.
+        options.tcp.congestion = None;
         let nodes = &self.nodes[..self.config.info.nodes.len()];
         tcp_settings::configure(nodes, &options, self.folder)
     }

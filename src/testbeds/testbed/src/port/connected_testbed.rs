@@ -2,13 +2,13 @@
 
 mod detached_replay;
 mod fitting;
+mod job_faults;
 mod leases;
 mod members;
 mod owners;
 mod refresh;
 mod replacement;
 mod tcp_buffers;
-mod test_support;
 mod timed_change;
 
 use std::collections::BTreeSet;

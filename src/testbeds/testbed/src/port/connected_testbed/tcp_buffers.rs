@@ -3,7 +3,7 @@
 use super::ConnectedTestbed;
 use crate::TestbedError;
 use crate::port::RuleEditOutcome;
-use longhaul_network::intended::IntendedNetwork;
+use longhaul_network::intended::{BufferSize, IntendedNetwork};
 use longhaul_network::timeline::Timeline;
 use longhaul_shaping::Impairment;
 
@@ -50,7 +50,12 @@ impl ConnectedTestbed {
     }
 
     fn raise_tcp_buffers(&mut self, in_flight: impl FnOnce() -> u64) -> Result<(), TestbedError> {
-        if let Some(bytes @ 1..) = self.facts.tcp.is_some().then(in_flight) {
+        let Some(tcp) = &self.facts.tcp else {
+            return Ok(());
+        };
+        let bytes = in_flight();
+        let needed = BufferSize::for_bytes_in_flight(bytes).map_or(0, BufferSize::bytes);
+        if needed > tcp.send_buffer.min(tcp.receive_buffer) {
             self.adapter.raise_tcp_buffers(bytes)?;
             self.facts.tcp = self.adapter.facts().tcp;
         }
