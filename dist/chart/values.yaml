@@ -1,9 +1,10 @@
 # Container image of longhaul, in a registry that the nodes reach.
-image: longhaul:VERSION
+image: IMAGE
 
 # Sets of objects, as `longhaul manifests SET` prints them.
 measure: true
 testbed: false
+cronjob: false
 pods: false
 proxy: false
 scheduler: false
@@ -17,6 +18,14 @@ own-node-only: false
 
 # Time between measurements, in seconds; `auto` follows the number of nodes.
 interval: auto
+# For the set `cronjob`, which needs `testbed`: the options of `longhaul manifests cronjob`.
+cronjobSchedule: "*/5 * * * *"
+cronjobFor: 1h
+cronjobMap: ""
+cronjobGenerator: ""
+cronjobRecording: true
+# The content of matrix.csv, as from --set-file. If it is empty, create the ConfigMap `matrix` yourself.
+cronjobMatrix: ""
 # Of the version of the cluster; for the set `scheduler`.
 schedulerImage: registry.k8s.io/kube-scheduler:v1.34.0
 # For the set `rescheduler`: the namespaces in which it may move pods, and the Prometheus of a mesh as NAMESPACE/SERVICE:PORT

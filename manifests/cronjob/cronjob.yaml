@@ -1,4 +1,4 @@
-# Applies the matrix of the ConfigMap `matrix` to the nodes on a schedule, and records a measurement.
+# Applies the matrix of the ConfigMap `matrix` to the nodes on a schedule.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -7,6 +7,11 @@ metadata:
     app.kubernetes.io/part-of: longhaul
     app.kubernetes.io/version: "0.9.0-dev"
     pod-security.kubernetes.io/enforce: restricted
+  # The namespace may hold data, so no tool deletes it on its own.
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -28,32 +33,6 @@ subjects:
   - kind: ServiceAccount
     name: longhaul-cronjob
     namespace: longhaul-cronjob
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: longhaul-cronjob
-  namespace: longhaul-testbed
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: longhaul-experimenter
-subjects:
-  - kind: ServiceAccount
-    name: longhaul-cronjob
-    namespace: longhaul-cronjob
----
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  name: recording
-  namespace: longhaul-cronjob
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
-spec:
-  accessModes: [ReadWriteOnce]
-  resources:
-    requests: {storage: 5Gi}
 ---
 apiVersion: batch/v1
 kind: CronJob
@@ -87,35 +66,9 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           containers:
             - name: refresh
-              image: longhaul-cronjob:0.9.0-dev
+              image: longhaul:0.9.0-dev
               imagePullPolicy: IfNotPresent
-              command:
-                - sh
-                - -c
-                - |
-                  fail() { echo "error: $1" >&2; exit 2; }
-                  (
-                    cd /matrix
-                    if [ -e generate.sh ] && [ -e matrix.csv ]; then
-                      fail "the ConfigMap has both generate.sh and matrix.csv; rename one"
-                    elif [ -e generate.sh ]; then
-                      sh -e generate.sh > /tmp/matrix.csv || fail "generate.sh failed"
-                      cd /tmp
-                    elif [ ! -e matrix.csv ]; then
-                      fail "the ConfigMap needs the key matrix.csv or generate.sh"
-                    fi
-                    longhaul apply --kube --refresh matrix.csv "$@"
-                  )
-                  code=$?
-                  longhaul watch --kube --rounds 1 --append /recording/cluster.csv || exit
-                  [ $code = 0 ] || echo "FAIL: not all nodes have got the new matrix; see above" >&2
-                  exit $code
-                - sh
-              # Options of `longhaul apply`.
-              args: ["--for=1h"]
-              env:
-                # Each run starts without a memory, so its log names every node that it cannot serve.
-                - {name: HOME, value: /tmp}
+              args: ["refresh-job","--for=1h"]
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
@@ -123,57 +76,10 @@ spec:
                   drop: [ALL]
               volumeMounts:
                 - {name: matrix, mountPath: /matrix}
-                - {name: recording, mountPath: /recording}
-                - {name: tmp, mountPath: /tmp}
-              # No limit on memory, as each node needs a process of kubectl.
+                - {name: generated, mountPath: /generated}
+              # No limit on memory, as the objects grow with the square of the number of nodes.
               resources:
-                requests: {cpu: 100m, memory: 128Mi}
+                requests: {cpu: 10m, memory: 32Mi}
           volumes:
-            - {name: matrix, configMap: {name: matrix}}
-            - {name: recording, persistentVolumeClaim: {claimName: recording}}
-            - {name: tmp, emptyDir: {}}
----
-# Scale it to 1 to copy or delete the recording. While its pod runs, it ties the volume to its node.
-apiVersion: apps/v1
-kind: Deployment
-metadata:
-  name: recording
-  namespace: longhaul-cronjob
-  labels: {app.kubernetes.io/part-of: longhaul, app.kubernetes.io/version: "0.9.0-dev"}
-spec:
-  replicas: 0
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: longhaul-recording
-  template:
-    metadata:
-      labels:
-        app.kubernetes.io/name: longhaul-recording
-        app.kubernetes.io/part-of: longhaul
-        app.kubernetes.io/version: "0.9.0-dev"
-    spec:
-      automountServiceAccountToken: false
-      nodeSelector: {kubernetes.io/os: linux}
-      terminationGracePeriodSeconds: 1
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        fsGroup: 65532
-        seccompProfile: {type: RuntimeDefault}
-      containers:
-        - name: shell
-          image: longhaul-cronjob:0.9.0-dev
-          imagePullPolicy: IfNotPresent
-          command: [sleep, "2147483647"]
-          workingDir: /recording
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
-          volumeMounts:
-            - {name: recording, mountPath: /recording}
-          resources:
-            requests: {cpu: 1m, memory: 8Mi}
-      volumes:
-        - {name: recording, persistentVolumeClaim: {claimName: recording}}
+            - {name: matrix, configMap: {name: matrix, optional: true}}
+            - {name: generated, emptyDir: {}}

@@ -132,6 +132,7 @@ spec:
               type: object
               properties:
                 observedGeneration: {type: integer}
+                lastValid: {description: "The spec in force as JSON, while the object is invalid.", type: string}
                 selected: {description: Number of matching pods that have an address., type: integer, minimum: 0}
                 delayed: {description: Number of pods that are delayed., type: integer, minimum: 0}
                 conditions:

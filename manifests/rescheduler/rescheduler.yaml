@@ -32,7 +32,7 @@ rules:
     resources: [pods]
     verbs: [list]
   - apiGroups: [longhaul.dev]
-    resources: [nodelatencies, nodedelays]
+    resources: [nodelatencies, nodedelays, poddelays]
     verbs: [list]
   # It enters the certificate that it makes at each start.
   - apiGroups: [admissionregistration.k8s.io]

@@ -207,6 +207,11 @@ spec:
                 stepName: {type: string}
                 validUntil: {type: string, format: date-time}
                 changedAt: {type: string, format: date-time}
+                lastValid: {description: "The spec in force as JSON, while the object is invalid.", type: string}
+                measurement:
+                  description: The round trips that the recorder has last asked for.
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 conditions:
                   type: array
                   maxItems: 10

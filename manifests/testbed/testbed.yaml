@@ -78,6 +78,11 @@ rules:
   - apiGroups: [crd.projectcalico.org, projectcalico.org]
     resources: [blockaffinities]
     verbs: [get, list]
+  # `panic` suspends the job of the set `cronjob`, which also keeps the nodes' rows there.
+  - apiGroups: [batch]
+    resources: [cronjobs]
+    resourceNames: [longhaul-cronjob]
+    verbs: [get, list, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

@@ -24,7 +24,7 @@ rules:
     resources: [pods]
     verbs: [list]
   - apiGroups: [longhaul.dev]
-    resources: [nodelatencies, nodedelays]
+    resources: [nodelatencies, nodedelays, poddelays]
     verbs: [list]
   - apiGroups: [""]
     resources: [services, persistentvolumeclaims]

@@ -7,7 +7,7 @@ use clap::Args;
 
 use longhaul_console::output;
 use longhaul_core::message::Message;
-use longhaul_watch::{PathSample, TraceRecorder};
+use longhaul_verify::recording::{PathSample, TraceRecorder};
 
 #[derive(Debug, Clone, Args)]
 pub(super) struct AppendArgs {

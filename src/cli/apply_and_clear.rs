@@ -20,7 +20,6 @@ use longhaul_agent::matrix_owner::MatrixOwner;
 use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::Message;
-use longhaul_core::topology::NodeName;
 use longhaul_jobs::supervision::SignalQueue;
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::{Expiry, IntendedNetwork, NetworkChanges, Regions, RuleChange};
@@ -96,9 +95,9 @@ impl ApplyArgs {
             backends: self.backend.backends(),
         };
 
-        let names = delays.table.matrix().names();
-        leave_out_new_nodes(selection, names, &delays.place, purpose)?;
         if let Some(cluster) = selection.cluster() {
+            let names = delays.table.matrix().names();
+            output::eprint(cluster.match_file(names, &delays.place, purpose)?);
             // The objects of a cluster are declared without a connection, which would check this.
             LabSettings::default().check(&delays.table, &delays.place)?;
             let missed = cluster.missed_traffic(&delays.table);
@@ -184,6 +183,9 @@ fn apply(args: &ApplyArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     testbed.fit_tcp_buffers(&intended)?;
     let outcome = apply_intended(testbed.testbed(), &intended, &choices)
         .map_err(|error| with_refresh_advice(error, testbed.testbed()))?;
+    if stay.is_none() {
+        testbed.complete()?;
+    }
     let mut ending = String::new();
     if let Some(stay) = args.stay.time().filter(|_| keeps_delays) {
         let end = RuleChange::EndNetwork(Expiry::at(SystemTime::now() + stay));
@@ -333,28 +335,6 @@ pub(super) fn note_programs(table: &IntendedNetwork) {
              started or stopped",
         )]);
     }
-}
-
-/// Leaves out the new nodes that the file `source` does not cover, with a warning.
-pub(super) fn leave_out_new_nodes(
-    selection: &mut dyn TestbedSelection,
-    in_file: &[NodeName],
-    source: &str,
-    purpose: ConnectPurpose,
-) -> anyhow::Result<()> {
-    let Some(cluster) = selection.cluster() else {
-        return Ok(());
-    };
-
-    let names = cluster.leave_out_new_nodes(in_file, purpose)?;
-    if !names.is_empty() {
-        output::eprint([Message::warning(format!(
-            "these nodes get no delays, as {source} does not cover them: {}; add them to it, or \
-             leave them out with --selector",
-            names.join(", ")
-        ))]);
-    }
-    Ok(())
 }
 
 /// Runs `longhaul clear`.

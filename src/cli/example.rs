@@ -157,7 +157,7 @@ const FIRST_FILES: [&str; 8] = [
 const PLAN_KIND: &str = "balancing";
 
 pub(super) fn run(args: &ExampleArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
-    let recording = longhaul_watch::example_recording();
+    let recording = longhaul_verify::recording::example_recording();
     let files = files(&recording);
     let mut texts: BTreeMap<String, &str> = files
         .iter()

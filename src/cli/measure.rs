@@ -24,8 +24,8 @@ use longhaul_core::storage;
 use longhaul_core::units::Delay;
 use longhaul_report::result_files::{medians_csv, missing_words, result_json};
 use longhaul_report::unverified_properties::with_unjudged;
+use longhaul_verify::recording::PathSample;
 use longhaul_verify::{LiveMeasurement, LiveSettings, MeasurementListener, measure_in_force};
-use longhaul_watch::PathSample;
 
 /// Default of `--tolerance`.
 const TOLERANCE: &str = "5%,1ms";

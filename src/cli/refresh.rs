@@ -90,7 +90,7 @@ fn is_obstacle(error: &anyhow::Error) -> bool {
     matches!(kind, Some(ErrorKind::Held | ErrorKind::NoNodes))
 }
 
-/// Renews what the hosts have of this job, and reports why they have not got the file. Returns the
+/// Renews what the nodes have of this job, and reports why they have not got the file. Returns the
 /// error instead if it is not likely to pass, and nothing was renewed.
 fn handle_failure(
     args: &ApplyArgs,
@@ -109,7 +109,12 @@ fn handle_failure(
     let news = if is_obstacle(&error) {
         state.history.record_obstacle(&why, is_watched)
     } else if is_renewed {
-        why.push_str("; the hosts keep the last good matrix");
+        let nodes = if args.target.kube().is_given() {
+            "cluster keeps"
+        } else {
+            "hosts keep"
+        };
+        why = format!("{why}; the {nodes} the last good matrix");
         state.history.record_input_error(&why, is_watched)
     } else {
         return Err(error);
@@ -122,18 +127,21 @@ fn handle_failure(
     Ok(ExitCode::from(1))
 }
 
-/// Renews the matrix that this job has given to hosts, and returns `true` if any has it. The
-/// `known` hosts take the place of an inventory that cannot be read.
+/// Renews the matrix that this job has given to hosts or a cluster, and returns `true` if any node
+/// has it. The `known` hosts take the place of an inventory that cannot be read.
 fn renew(args: &ApplyArgs, known: Option<&Inventory>) -> bool {
     let Some(stay) = args.stay.time() else {
         return false;
     };
-    if !args.target.has_inventory_or(known) {
+    if !args.target.kube().is_given() && !args.target.has_inventory_or(known) {
         return false;
     }
 
     let owner = MatrixOwner::this_command(&args.source_name(), true);
-    let renewed = args.target.select(&args.kube).and_then(|selection| {
+    let renewed = args.target.select(&args.kube).and_then(|mut selection| {
+        if let Some(cluster) = selection.cluster() {
+            return Ok(cluster.renew(stay)?);
+        }
         let mut testbed = args
             .target
             .connect_for(&*selection, ConnectPurpose::Change)?;
@@ -163,7 +171,12 @@ fn refresh(args: &ApplyArgs) -> Result<Refresh, RefreshError> {
             .cluster()
             .and_then(|cluster| cluster.declaration())
     {
-        let outcome = declaration.refresh_declared(&delays, stay).map_err(other)?;
+        let outcome = declaration
+            .refresh_declared(&delays, stay)
+            .map_err(|error| match error.kind() {
+                ErrorKind::Mismatch | ErrorKind::Unsupported => RefreshError::Input(error.into()),
+                _ => other(error),
+            })?;
         return Ok(Refresh {
             outcome,
             source: delays.place,
@@ -200,14 +213,11 @@ fn report(
         mut messages,
     } = refresh;
     let missed: BTreeMap<_, _> = outcome.missed().collect();
-    let until = outcome
-        .until
-        .map(|until| humantime::format_rfc3339_seconds(until).to_string());
 
     messages.extend(outcome.notes.iter().map(Message::note));
     if is_watched {
         messages.push(Message::detail(writes(outcome.operations)));
-        messages.push(verdict(&outcome, &source, until.as_deref()));
+        messages.push(outcome.verdict(&source));
     } else {
         messages.retain(|message| matches!(message.role, Role::Note | Role::Warning));
     }
@@ -220,26 +230,9 @@ fn report(
             "operations": outcome.operations,
             "changes": outcome.changes,
             "not_served": missed,
-            "until": until,
+            "until": outcome.until_text(),
         });
         to_json(formats::APPLY, document)
     })?;
     Ok(yes_or_no(missed.is_empty()))
-}
-
-fn verdict(outcome: &RefreshOutcome, source: &str, until: Option<&str>) -> Message {
-    let testbed = &outcome.identity;
-    let count = outcome.nodes.len();
-    let served = count - outcome.missed().count();
-    let end = until.map_or_else(String::new, |until| format!(", until {until}"));
-    Message::verdict(if served == count {
-        format!("refreshed {testbed}: {source}{end}")
-    } else if served == 0 {
-        format!("FAIL: no {} of {testbed} was refreshed", testbed.noun)
-    } else {
-        format!(
-            "FAIL: refreshed only {served} of {count} {}s of {testbed}: {source}{end}",
-            testbed.noun
-        )
-    })
 }

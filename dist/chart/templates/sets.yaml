@@ -33,9 +33,16 @@
 {{- range . }}{{ $mounts = append $mounts (dict "name" .name "mountPath" (printf "/etc/longhaul/%s" .name)) }}{{ end }}
 {{- $withVolumes = printf "      volumes: %s\n%s          volumeMounts: %s\n" (toJson .) $container (toJson $mounts) }}
 {{- end }}
+{{- /* `helm upgrade --reuse-values` from an earlier chart has none of the job's values. */}}
+{{- $jobArguments := list "refresh-job" (printf "--for=%s" (default "1h" .Values.cronjobFor)) }}
+{{- with .Values.cronjobMap }}{{ $jobArguments = append $jobArguments (printf "--map=%s" .) }}{{ end }}
 {{- range $path, $_ := .Files.Glob "sets/*.yaml" }}
 {{- if index $.Values (base $path | trimSuffix ".yaml") }}
-{{- $set := $.Files.Get $path
+{{- $hasGenerator := and (eq $path "sets/cronjob.yaml") (not (empty $.Values.cronjobGenerator)) }}
+{{- $set := $.Files.Get (ternary "variants/generator.yaml" $path $hasGenerator)
+  | replace "image: \"generator\"" (printf "image: %s" (toJson $.Values.cronjobGenerator))
+  | replace "[\"refresh-job\",\"--for=1h\"]" (toJson $jobArguments)
+  | replace "\"*/5 * * * *\"" (toJson (default "*/5 * * * *" $.Values.cronjobSchedule))
   | replace $image (printf "image: %s" (toJson $.Values.image))
   | replace $schedulerImage (printf "image: %s" (toJson $.Values.schedulerImage))
   | replace "[refresh, " (ternary "[refresh, " (printf "[refresh, --interval=%ds, " (int $.Values.interval)) (eq (toString $.Values.interval) "auto"))
@@ -47,14 +54,15 @@
 {{- $set = regexReplaceAll "(amespace: |serviceaccount:|kind: Namespace\nmetadata:\n  name: )longhaul" $set (printf "${1}%s" $namespace) }}
 {{- range $text := splitList "\n---\n" $set }}
 {{- $object := fromYaml $text }}
-{{- $isLeftOut := false }}
+{{- $isRecording := eq (dig "metadata" "labels" "app.kubernetes.io/component" "" $object) "recording" }}
+{{- $isLeftOut := and $isRecording (eq (toString $.Values.cronjobRecording) "false") }}
 {{- if and (eq $object.kind "Namespace") (eq $object.metadata.name $.Release.Namespace) }}
 {{- /* The namespace of the release exists before it. One that the release owns stays in it, or Helm would delete it. */}}
 {{- $existing := lookup "v1" "Namespace" "" $.Release.Namespace }}
 {{- $isLeftOut = ne (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $existing) $.Release.Name }}
 {{- end }}
-{{- if and $customizes (has $object.kind (list "DaemonSet" "Deployment")) }}
-{{- include "longhaul.customize" (dict "pod" $object.spec.template.spec "values" $.Values) }}
+{{- if and $customizes (has $object.kind (list "CronJob" "DaemonSet" "Deployment")) }}
+{{- include "longhaul.customize" (dict "pod" (default $object $object.spec.jobTemplate).spec.template.spec "values" $.Values) }}
 {{- if has $object.metadata.name (list "longhaul-testbed" "longhaul-pods") }}
 {{- include "longhaul.delayCpu" (dict "resources" (first $object.spec.template.spec.containers).resources "values" $.Values) }}
 {{- end }}

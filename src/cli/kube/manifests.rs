@@ -11,7 +11,7 @@ use longhaul_rescheduler::traffic::prometheus::{ClusterSelector, Endpoint};
 use super::NodeMap;
 use longhaul_core::program::{YEAR, time};
 use longhaul_core::units::Span;
-use longhaul_kubernetes::cron_job::{CronJob, DEFAULT_JOB_IMAGE, DEFAULT_SCHEDULE};
+use longhaul_kubernetes::cron_job::{CronJob, DEFAULT_SCHEDULE};
 use longhaul_kubernetes::pod_options::{PodOptions, Toleration};
 use longhaul_kubernetes::workloads::{PrometheusOptions, rescheduler_manifests, traffic_manifests};
 use longhaul_kubernetes::{
@@ -61,13 +61,13 @@ enum ManifestSetCommand {
     /// Job that refreshes the nodes' delays, and records them
     #[command(
         name = "cronjob",
-        mut_arg("image", |arg| arg.default_value(DEFAULT_JOB_IMAGE).help("Container image with longhaul, kubectl and a shell")),
         after_help = "\
-Example:
+Examples:
   longhaul manifests cronjob | kubectl apply -f -
+  longhaul manifests cronjob --generator python:3 | kubectl apply -f -
 
 The CronJob reads the key matrix.csv or generate.sh of the ConfigMap `matrix`, in the namespace
-longhaul-cronjob. To build its image, and to copy its recording, see docs/kubernetes/replay.md."
+longhaul-cronjob. It needs the manifest set `testbed`; see docs/kubernetes/refresh.md."
     )]
     CronJob(CronJobArgs),
     /// Agents that delay the packets of individual pods
@@ -150,6 +150,12 @@ struct CronJobArgs {
     /// Mapping of matrix nodes to cluster nodes, as for `longhaul apply`
     #[arg(long, value_name = "MAP", value_parser = |text: &str| text.parse::<NodeMap>().map(|_| text.to_owned()))]
     map: Option<String>,
+    /// Container image whose shell runs generate.sh
+    #[arg(long, value_name = "IMAGE", value_parser = parse_image)]
+    generator: Option<String>,
+    /// Leave out the job that records the delays, and its volume
+    #[arg(long)]
+    no_recording: bool,
 }
 
 impl CronJobArgs {
@@ -159,6 +165,8 @@ impl CronJobArgs {
             schedule: &self.schedule,
             duration: self.duration,
             map: self.map.as_deref(),
+            generator: self.generator.as_deref(),
+            has_recording: !self.no_recording,
         }
     }
 }

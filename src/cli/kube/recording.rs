@@ -5,10 +5,9 @@ use std::time::{Duration, SystemTime};
 use crate::cli::append_option::Recorder;
 use longhaul_console::output;
 use longhaul_core::message::Message;
-use longhaul_core::units::Rtt;
 use longhaul_kubernetes::LatenciesObject;
 use longhaul_kubernetes::recorded_paths::{PendingSample, RecordedPaths};
-use longhaul_watch::{PathSample, ProbeTimes, RecordingTail};
+use longhaul_verify::recording::RecordingTail;
 
 pub(super) struct ClusterRecorder {
     tail: RecordingTail,
@@ -39,7 +38,7 @@ impl ClusterRecorder {
         })?;
         let pending = paths.pending(measurements, starting, now);
         for batch in pending.chunk_by(|a, b| a.at == b.at) {
-            let samples: Vec<_> = batch.iter().map(sample).collect();
+            let samples: Vec<_> = batch.iter().map(PendingSample::sample).collect();
             output::eprint_events(file.append(batch[0].at, &samples)?);
         }
         // The file may be rotated before the next call.
@@ -65,17 +64,4 @@ impl ClusterRecorder {
             self.record_gap(due);
         }
     }
-}
-
-fn sample(pending: &PendingSample) -> PathSample {
-    let Some((probes, path)) = &pending.result else {
-        return PathSample::gap(&pending.from, &pending.to);
-    };
-    let times = path.p50.map(|median| ProbeTimes {
-        median: median.as_duration(),
-        min: path.min.map(Rtt::as_duration),
-        max: path.max.map(Rtt::as_duration),
-        is_round_trip: true,
-    });
-    PathSample::measured(&pending.from, &pending.to, *probes, path.lost, times)
 }

@@ -21,7 +21,7 @@ use self::console::{ReplayConsole, summarize};
 use self::ending::stopped_externally;
 use self::measure_args::MeasureArgs;
 use self::timeline_args::TimelineArgs;
-use super::apply_and_clear::{claim, leave_out_new_nodes};
+use super::apply_and_clear::claim;
 use super::hold;
 use super::json_option::JsonReportArgs;
 use super::kube::KubeMatrixArgs;
@@ -159,12 +159,12 @@ pub(super) fn run(mut args: ReplayArgs, out: &mut dyn Write) -> anyhow::Result<E
         if args.dry_run {
             selection.prepare_dry_run();
         }
-        leave_out_new_nodes(
-            &mut **selection,
-            &loaded.names(),
-            &args.timeline.source_name(),
-            ConnectPurpose::Apply,
-        )?;
+        if let Some(cluster) = selection.cluster() {
+            cluster.check_replay()?;
+            let source = args.timeline.source_name();
+            let notes = cluster.match_file(&loaded.names(), &source, ConnectPurpose::Apply)?;
+            longhaul_console::output::eprint(notes);
+        }
     }
     let out = &mut *args.json.text(out);
     if args.dry_run {
@@ -224,7 +224,7 @@ fn timeline_for(loaded: LoadedTimeline, testbed: &ConnectedTestbed) -> anyhow::R
     }
     let loaded = loaded.expand_regions(|intended, name| testbed.spread(intended, name))?;
     hold::print_events(loaded.unshared_note().map(MonitorEvent::Note));
-    let names = testbed.aliases(&loaded.names());
+    let names = testbed.aliases(&loaded.names())?;
     let is_same_size = names.len() == loaded.names().len();
     let timeline = match (
         loaded.timeline(&names, &testbed.to_string()),

@@ -11,6 +11,7 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
+use serde_json::json;
 
 use self::report::StatusReport;
 use super::exit_codes::yes_or_no;
@@ -22,6 +23,7 @@ use super::testbed_selection::TestbedSelectionArgs;
 use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::results;
+use longhaul_kubernetes::TESTBED;
 use longhaul_testbed::port::ConnectPurpose;
 
 /// Show each node's delays, and any drift from the applied matrix.
@@ -51,11 +53,22 @@ pub(super) fn run(args: &StatusArgs, out: &mut dyn Write) -> anyhow::Result<Exit
         output::print(out, results(activity.clone()))?;
     }
 
-    // With `--json`, report the connection error instead of printing prose.
-    if !args.json.is_wanted()
+    // With `--json`, other testbeds report the connection error.
+    if (!args.json.is_wanted() || selection.cluster().is_some())
         && let Some(report) = selection.kept_without_nodes()?
     {
-        return Ok(yes_or_no(hold::print(&report, out)?));
+        let document = || {
+            let state = if report.is_success {
+                "notes"
+            } else {
+                "problems"
+            };
+            json!({"testbed": TESTBED, "nodes": {}, "activity": activity, state: report.lines})
+        };
+        if !json_instead(&args.json, out, formats::STATUS, document)? {
+            hold::print(&report, out)?;
+        }
+        return Ok(yes_or_no(report.is_success));
     }
 
     let mut testbed = match selection.connect_to_holder()? {

@@ -7,8 +7,9 @@ use longhaul_console::output;
 use longhaul_core::log::OrLog;
 use longhaul_core::message::{Message, Role};
 use longhaul_kubernetes::kubectl::Kubectl;
+use longhaul_kubernetes::testbeds::has_delayed_pods;
 use longhaul_kubernetes::workloads::{dated_delays, has_testbed, last_stored_change};
-use longhaul_rescheduler::measured_delays::{MeasuredDelays, OutdatedDelays, ServiceRule};
+use longhaul_rescheduler::measured_delays::{MeasuredDelays, OutdatedDelays, UnmeasuredDelays};
 
 /// The longest interval between measurements for which a command waits.
 const MAX_INTERVAL: Duration = Duration::from_secs(60);
@@ -22,20 +23,26 @@ pub(super) enum NotMeasured {
     #[error("{0}. Try again later, or pass the delays in force with --matrix")]
     Outdated(OutdatedDelays),
     #[error("{0}. Pass the delays that the application meets with --matrix")]
-    ServiceRule(ServiceRule),
+    Unmeasured(UnmeasuredDelays),
 }
 
-/// Returns the measured delays, if there are any. Fails if longhaul has changed the delays since,
-/// and no new measurement comes soon.
-pub(super) fn delays_in_force(kubectl: &Kubectl) -> anyhow::Result<Option<MeasuredDelays>> {
+/// Returns the measured delays, if there are any. Fails if the pods of `namespace` have others, or
+/// if longhaul has changed the delays since, and no new measurement comes soon.
+pub(super) fn delays_in_force(
+    kubectl: &Kubectl,
+    namespace: &str,
+) -> anyhow::Result<Option<MeasuredDelays>> {
     let start = Instant::now();
     let started_at = SystemTime::now();
     let mut is_first = true;
     loop {
-        let Some(mut delays) = dated_delays(kubectl)? else {
+        let Some(mut delays) = dated_delays(kubectl, namespace)? else {
             return Ok(None);
         };
-        delays.check_services().map_err(NotMeasured::ServiceRule)?;
+        delays.check_coverage().map_err(NotMeasured::Unmeasured)?;
+        if is_first && has_delayed_pods(kubectl, namespace) {
+            return Err(NotMeasured::Unmeasured(UnmeasuredDelays::HeldPods).into());
+        }
         let changed_at = delays.changed_at;
         // `clear`, and a command that holds delays, leave no object with the time of their change.
         let is_undated = changed_at.is_none() && has_testbed(kubectl)?;

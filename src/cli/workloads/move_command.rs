@@ -375,15 +375,15 @@ impl MovePlan {
 
         let must_be_safe = self.trade_offs != TradeOffPolicy::Allow;
         let measured = if must_be_safe || are_judged {
-            delays_in_force(kubectl)
+            delays_in_force(kubectl, &self.namespace)
         } else {
-            dated_delays(kubectl).map_err(anyhow::Error::from)
+            dated_delays(kubectl, &self.namespace).map_err(anyhow::Error::from)
         };
         let matrix = measured.and_then(|measured| {
             let Some(delays) = measured else {
                 return Ok(None);
             };
-            delays.check_services()?;
+            delays.check_coverage()?;
             delays.check()?;
             Ok(Some(delays.matrix))
         });

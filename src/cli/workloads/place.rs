@@ -321,7 +321,7 @@ impl PlacementAdvice {
             "--by zones does not use delays; remove --matrix"
         );
         let measured = match options.delays {
-            None if *by != CostObjective::Zones => delays_in_force(kubectl)?,
+            None if *by != CostObjective::Zones => delays_in_force(kubectl, &snapshot.namespace)?,
             _ => None,
         };
         if measured.as_ref().and_then(|measured| measured.changed_at) > window_start {

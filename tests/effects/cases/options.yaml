@@ -662,7 +662,7 @@ subjects:
   - {name: manifests testbed, exempt: *same, forms: {plain: {}}}
   - name: manifests cronjob
     exempt: *same
-    forms: {plain: {samples: [--schedule=@hourly, --for=2h, --map=sorted]}}
+    forms: {plain: {samples: [--schedule=@hourly, --for=2h, --map=sorted, --generator=python:3, --no-recording]}}
   - {name: manifests pods, exempt: *same, forms: {plain: {}}}
   - {name: manifests proxy, exempt: *same, forms: {plain: {}}}
   - {name: manifests metrics, exempt: *same, forms: {plain: {}}}

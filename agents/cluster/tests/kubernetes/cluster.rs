@@ -7,11 +7,10 @@ use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use longhaul_kubernetes::cron_job::DEFAULT_JOB_IMAGE;
 use serde_json::{Value, json};
 
 /// The container image that the output of `longhaul manifests` refers to.
@@ -120,14 +119,6 @@ pub(crate) fn start(nodes: usize, network: &str, others: &[(&str, PathBuf)]) -> 
 /// Like [`start`], but adds the local binaries at the paths `programs` to longhaul's image.
 pub(crate) fn start_with_programs(nodes: usize, programs: &[&str]) -> Option<Cluster> {
     or_skip(Cluster::start(None, nodes, "routes", &[], programs))
-}
-
-/// Like [`start`], with the image of the manifest set `cronjob`.
-pub(crate) fn start_with_job_image(nodes: usize) -> Option<Cluster> {
-    let busybox = longhaul_harness::programs::find_or_skip("busybox")?;
-    let contents = [program("longhaul"), "kubectl".into(), busybox];
-    let others = contents.map(|program| (DEFAULT_JOB_IMAGE, program));
-    start(nodes, "services", &others)
 }
 
 /// Like [`start`], for a given Kubernetes release instead of the latest.
@@ -251,12 +242,27 @@ impl Cluster {
         manifests
     }
 
-    /// Runs `longhaul` against this cluster with the space-separated arguments in `command`.
-    pub(crate) fn longhaul(&self, command: &str) -> Finished {
+    fn longhaul_command(&self, command: &str) -> Command {
         let mut longhaul = Command::new(program("longhaul"));
         longhaul.env("LONGHAUL_KUBECTL", self.state.join("kubectl"));
         longhaul.env("XDG_STATE_HOME", &self.state);
-        finish(longhaul.args(command.split(' ')))
+        longhaul.args(command.split(' '));
+        longhaul
+    }
+
+    /// Runs `longhaul` against this cluster with the space-separated arguments in `command`.
+    pub(crate) fn longhaul(&self, command: &str) -> Finished {
+        finish(&mut self.longhaul_command(command))
+    }
+
+    /// Starts a `longhaul` command that runs until it is killed.
+    pub(crate) fn spawn(&self, command: &str) -> Child {
+        let mut longhaul = self.longhaul_command(command);
+        longhaul
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .spawn()
+            .unwrap()
     }
 
     /// Runs `longhaul verify --kube` while no other cluster is starting. Retries if the machine was

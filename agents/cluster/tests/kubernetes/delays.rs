@@ -107,6 +107,7 @@ fn kept_by_objects(cluster: &Cluster) {
     status.printed("the cluster keeps these delays until");
 
     objects_follow_applied_files(cluster, &command);
+    invalid_input_keeps_the_delays(cluster, &command);
     delays_survive_agent_restart(cluster);
 }
 
@@ -131,6 +132,28 @@ fn objects_follow_applied_files(cluster: &Cluster, command: &str) {
     assert!(cluster.apply(&printed.stdout).contains("configured"));
     let again = cluster.apply(&printed.stdout);
     assert_eq!(again.matches("unchanged").count(), NODES, "{again}");
+}
+
+/// Leaves the object of n1 invalid.
+fn invalid_input_keeps_the_delays(cluster: &Cluster, command: &str) {
+    cluster.longhaul(command).succeeded();
+    let expiry = || cluster.field("nodedelays n1", ".spec.expires");
+    let before = expiry();
+    let refresh = cluster.longhaul("apply --kube missing.csv --for 2h --refresh");
+    assert!(refresh.code == Some(1) && expiry() > before, "{refresh:?}");
+
+    for (paths, kind) in [
+        (json!([path(1), path(2)]), "Applied"),
+        (changed("jitter", json!("9ms")), "Accepted"),
+    ] {
+        cluster.longhaul(command).succeeded();
+        let patch = json!({"spec": {"paths": paths}});
+        cluster.kubectl(&format!("patch nodedelays n1 --type=merge --patch={patch}"));
+        cluster.eventually("the fault is reported", || {
+            cluster.condition("n1", kind, "status") == "False"
+        });
+        assert!(is_delayed(cluster));
+    }
 }
 
 /// Checks that delays survive an agent's restart, and are removed when their objects are deleted.

@@ -12,6 +12,7 @@ mod moves;
 mod networks;
 mod nine;
 mod plans;
+mod pod_paths;
 mod pods;
 mod processes;
 mod proxy;

@@ -1,11 +1,10 @@
 //! Tests with ten pods in four regions, on nodes without pod CIDRs, as on AWS and Azure.
 
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, file, list, program, start};
+use crate::cluster::{Cluster, file, list, start};
 
 /// Round trips between the regions, and within them.
 const REGIONS: &str = "# kind: rtt
@@ -74,18 +73,6 @@ fn on_pods(cluster: &Cluster, command: &str, matrix: &Path) -> crate::cluster::F
     cluster.longhaul(&format!("{command} {matrix} {options}"))
 }
 
-/// Spawns `longhaul apply`, which keeps the delays in place until it is killed.
-fn spawn_apply(cluster: &Cluster, matrix: &Path) -> Child {
-    let mut longhaul = Command::new(program("longhaul"));
-    longhaul
-        .env("LONGHAUL_KUBECTL", cluster.state.join("kubectl"))
-        .args("apply --split-rtt halves --kube --pods app=geth".split(' '))
-        .arg(matrix)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null());
-    longhaul.spawn().unwrap()
-}
-
 #[test]
 fn pods_are_delayed_according_to_their_region() {
     let Some(cluster) = with_pods() else {
@@ -140,7 +127,10 @@ fn is_delayed(cluster: &Cluster) -> bool {
 }
 
 fn held_delays_end_with_their_command(cluster: &Cluster, regions: &Path) {
-    let mut command = spawn_apply(cluster, regions);
+    let mut command = cluster.spawn(&format!(
+        "apply --split-rtt halves --kube --pods app=geth {}",
+        regions.display()
+    ));
     cluster.eventually("the command delays pods", || is_delayed(cluster));
     let set = "set geth-0 geth-1 --delay 60ms --kube --pods app=geth";
     cluster.longhaul(set).printed("geth-0 → geth-1  60ms");

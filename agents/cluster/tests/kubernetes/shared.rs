@@ -19,6 +19,7 @@ pub(crate) fn check(cluster: &Cluster, matrix: &Path) {
     services_get_the_whole_round_trip(cluster);
     partition_cuts_services_or_fails(cluster);
     paths_are_set_and_suspended(cluster);
+    refresh_keeps_suspend_and_the_last_valid_spec(cluster, &apply);
     lost_agent_is_reported(cluster);
     namespaces_opt_in(cluster, &apply);
     conditions_report_problems(cluster);
@@ -52,7 +53,7 @@ fn ping_ms(cluster: &Cluster, pod: &str) -> f64 {
 }
 
 /// Returns the fastest of three TCP handshakes from `eu-0` to `to` in milliseconds.
-fn connect_ms(cluster: &Cluster, to: &str) -> f64 {
+pub(crate) fn connect_ms(cluster: &Cluster, to: &str) -> f64 {
     (0..3)
         .filter_map(|_| {
             // The output looks like `real\t0m 0.12s`. The busybox applet `true` closes the
@@ -120,6 +121,29 @@ fn paths_are_set_and_suspended(cluster: &Cluster) {
         });
     }
     wait_for(cluster, "longhaul", "Applied", "True");
+}
+
+fn refresh_keeps_suspend_and_the_last_valid_spec(cluster: &Cluster, apply: &str) {
+    let patch = |spec: Value| {
+        let patch = json!({"spec": spec});
+        cluster.kubectl(&format!(
+            "patch poddelays longhaul --type=merge --patch={patch}"
+        ));
+    };
+    patch(json!({"suspend": true}));
+    let refresh = cluster.longhaul(&format!("{apply} --refresh"));
+    assert!(
+        refresh.code == Some(1) && refresh.stdout.contains("is suspended"),
+        "{refresh:?}"
+    );
+    assert_eq!(cluster.field("poddelays longhaul", ".spec.suspend"), "true");
+    patch(json!({"suspend": false}));
+    wait_for(cluster, "longhaul", "Applied", "True");
+
+    patch(json!({"paths": [{"from": "eu", "to": "us", "delay": "1ms", "loss": "150%"}]}));
+    wait_for(cluster, "longhaul", "Accepted", "False");
+    assert!(ping_ms(cluster, "pod us-0") >= ROUND_TRIP_MS);
+    cluster.longhaul(apply).succeeded();
 }
 
 fn lost_agent_is_reported(cluster: &Cluster) {

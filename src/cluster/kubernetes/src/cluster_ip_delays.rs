@@ -12,7 +12,6 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use crate::region_pod::RegionPod;
-use longhaul_core::message::Message;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_core::units::Probability;
 use longhaul_rescheduler::cluster::{self, EndpointSlice};
@@ -21,14 +20,87 @@ use longhaul_shaping::{
     ProtocolPorts, Row, TransportProtocol,
 };
 
+/// The annotation of a Service that the selected pods call only where it can be delayed.
+const UNUSED_ANNOTATION: &str = "longhaul.dev/unused";
+
 /// A Service with a cluster IP.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools)] // These are independent settings of the Service.
 pub(crate) struct ClusterIpService {
-    name: String,
-    addresses: Vec<IpAddr>,
+    pub(crate) name: String,
+    namespace: String,
+    pub(crate) addresses: Vec<IpAddr>,
     /// The addresses of its backends, ready or not, each with its TCP ports.
     backends: BTreeMap<IpAddr, BTreeSet<u16>>,
     has_other_protocols: bool,
+    pub(crate) ports: Vec<ServicePort>,
+    /// Its external IPs, and the addresses of its load balancers.
+    pub(crate) external: Vec<IpAddr>,
+    pub(crate) has_named_balancer: bool,
+    pub(crate) keeps_external_source: bool,
+    pub(crate) balances_evenly: bool,
+    /// True if it has the [`UNUSED_ANNOTATION`].
+    pub(crate) is_unused: bool,
+}
+
+/// A TCP or UDP port of a Service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ServicePort {
+    pub(crate) protocol: TransportProtocol,
+    pub(crate) port: u16,
+    pub(crate) node_port: Option<u16>,
+    pub(crate) backends: BTreeMap<IpAddr, Backend>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Backend {
+    pub(crate) port: u16,
+    pub(crate) is_ready: bool,
+}
+
+impl ClusterIpService {
+    fn key(&self) -> [&str; 2] {
+        [&self.namespace, &self.name]
+    }
+
+    fn add_ports(&mut self, service: &cluster::Service, slice: &EndpointSlice) {
+        for target in slice.ports() {
+            let protocol = match target.protocol() {
+                "" | "TCP" => TransportProtocol::Tcp,
+                "UDP" => TransportProtocol::Udp,
+                _ => continue,
+            };
+            let Some((number, port)) = service.port_named(&target.name).zip(target.port) else {
+                continue;
+            };
+
+            let is_known = |known: &ServicePort| (known.protocol, known.port) == (protocol, number);
+            let index = self.ports.iter().position(is_known).unwrap_or_else(|| {
+                self.ports.push(ServicePort {
+                    protocol,
+                    port: number,
+                    node_port: service.node_port_named(&target.name),
+                    backends: BTreeMap::new(),
+                });
+                self.ports.len() - 1
+            });
+            let backends = slice.endpoints();
+            (self.ports[index].backends)
+                .extend(backends.map(|(address, is_ready)| (address, Backend { port, is_ready })));
+        }
+    }
+}
+
+/// Says that requests to the `entrance` of `service` miss the impairments, and `why`.
+pub(crate) fn missed(service: &ClusterIpService, entrance: &str, why: &str) -> String {
+    let ClusterIpService {
+        name, namespace, ..
+    } = service;
+    format!(
+        "requests to the {entrance} of service `{name}` miss the impairments, as {why}; if the \
+         selected pods send none: kubectl --namespace {namespace} annotate service {name} \
+         {UNUSED_ANNOTATION}=true"
+    )
 }
 
 /// Joins Services with their `EndpointSlice`s. Headless ones are left out.
@@ -41,21 +113,29 @@ pub(crate) fn frontends(
         let name = service.metadata.name.as_str();
         let cluster_ip_service = ClusterIpService {
             name: name.to_owned(),
+            namespace: service.metadata.namespace.clone(),
             addresses: service.addresses().collect(),
+            external: service.external_addresses().collect(),
+            has_named_balancer: service.has_named_balancer(),
+            keeps_external_source: service.keeps_external_source(),
+            balances_evenly: service.balances_evenly(),
+            is_unused: service.metadata.annotation(UNUSED_ANNOTATION) == Some("true"),
             ..ClusterIpService::default()
         };
         if !cluster_ip_service.addresses.is_empty() {
             found.insert(
                 (service.metadata.namespace.as_str(), name),
-                cluster_ip_service,
+                (service, cluster_ip_service),
             );
         }
     }
     for slice in slices {
         let service = slice.service().unwrap_or_default();
-        let Some(service) = found.get_mut(&(slice.metadata.namespace.as_str(), service)) else {
+        let Some((object, service)) = found.get_mut(&(slice.metadata.namespace.as_str(), service))
+        else {
             continue;
         };
+        service.add_ports(object, slice);
         service.has_other_protocols |= slice.ports().any(|port| !port.is_tcp());
         for address in slice.addresses() {
             let ports = slice
@@ -65,7 +145,7 @@ pub(crate) fn frontends(
             service.backends.entry(address).or_default().extend(ports);
         }
     }
-    found.into_values().collect()
+    found.into_values().map(|(_, service)| service).collect()
 }
 
 /// A Service and the selected pods among its backends.
@@ -77,17 +157,17 @@ struct ServiceBackends<'a> {
     are_equally_far: bool,
 }
 
-/// Extends the impairments between pods to traffic sent through Services' cluster IPs. Returns a
-/// note for each Service whose round trips may get only the reply's one-way delay.
+/// Extends the impairments between pods to traffic sent through Services' cluster IPs. Describes
+/// each Service whose round trips may get only the reply's one-way delay.
 pub(crate) fn route(
     network: &mut NetworkImpairments,
     pods: &[RegionPod],
     cluster_ip_services: &[ClusterIpService],
-) -> Vec<Message> {
+) -> Vec<String> {
     let count = pods.len();
     let services = classify(network, pods, cluster_ip_services);
     let plain = network.paths.clone();
-    let mut partial = BTreeSet::new();
+    let mut partial = BTreeMap::new();
     for ServiceBackends {
         service,
         ports,
@@ -99,7 +179,7 @@ pub(crate) fn route(
             let addresses = service.addresses.iter().copied().map(IpNet::from);
             network.networks.entry(owner).or_default().extend(addresses);
         } else if service.has_other_protocols {
-            partial.insert(&service.name);
+            partial.insert(service.key(), service);
         }
         // The owner has no path to its own addresses.
         for client in owner.map_or(0..count, |owner| owner..owner + 1) {
@@ -107,7 +187,7 @@ pub(crate) fn route(
                 let [request, reply] = [client * count + server, server * count + client];
                 if plain[request].has_rules_for_services() || plain[reply].has_rules_for_services()
                 {
-                    partial.insert(&service.name);
+                    partial.insert(service.key(), service);
                 } else if !plain[request].all.is_nothing() {
                     let (direct, whole) = split(&plain[request].all, plain[reply].all.clone());
                     for port in ports {
@@ -128,15 +208,9 @@ pub(crate) fn route(
             }
         }
     }
-    partial
-        .into_iter()
-        .map(|name| {
-            Message::warning(format!(
-                "the backends of service `{name}` have different delays, so some requests to \
-                 its cluster IP (non-TCP, or matched by a separate rule) are not delayed, only \
-                 their replies; use a headless service for those"
-            ))
-        })
+    let why = "its pods are at different distances, and it has UDP ports or rules for ports";
+    let used = partial.into_values().filter(|service| !service.is_unused);
+    used.map(|service| missed(service, "cluster IP", why))
         .collect()
 }
 
@@ -259,22 +333,40 @@ fn reply_ports(path: &PathImpairments) -> Vec<u16> {
         .collect()
 }
 
+/// Returns the impairments of `row` towards a node, with its exclusions.
+pub(crate) fn path_of(row: &Row, to: &Node) -> PathImpairments {
+    let prefixes = to.prefixes();
+    let excluded = row
+        .exclusions
+        .iter()
+        .filter(|it| prefixes.contains(&it.prefix));
+    PathImpairments {
+        except: excluded.map(|selector| selector.service).collect(),
+        ..row.to_node(to)
+    }
+}
+
+/// Returns the impairment that `path` gives to the `packets`.
+pub(crate) fn impairment_of(path: &PathImpairments, packets: ProtocolPorts) -> Impairment {
+    let side = match packets {
+        ProtocolPorts::Port(_, ports) => ports.side(),
+        _ => None,
+    };
+    let unimpaired = Impairment::default();
+    let excepted = path.except.iter().map(|service| (service, &unimpaired));
+    excepted
+        .chain(path.ports.iter().map(|(service, own)| (service, own)))
+        .filter(|(service, _)| service.covers(&packets))
+        .min_by_key(|(service, _)| service.precedence(side.unwrap_or(PortSide::Destination)))
+        .map_or(&path.all, |(_, impairment)| impairment)
+        .clone()
+}
+
 /// Returns the impairment that the rules give a TCP port, before [`split`] moves it.
 fn unsplit(row: &Row, to: &Node, port: u16) -> Impairment {
-    let path = row.to_node(to);
-    let Some(range) = PortRange::new(port, port) else {
-        return path.all;
-    };
-    let wanted = ProtocolPorts::Port(TransportProtocol::Tcp, range);
-    let prefixes = to.prefixes();
-    row.exclusions
-        .iter()
-        .filter(|selector| prefixes.contains(&selector.prefix))
-        .map(|selector| (selector.service, Impairment::default()))
-        .chain(path.ports)
-        .filter(|(service, _)| service.covers(&wanted))
-        .min_by_key(|(service, _)| service.precedence(PortSide::Destination))
-        .map_or(path.all, |(_, impairment)| impairment)
+    let ports = PortRange::new(port, port);
+    let packets = ports.map(|ports| ProtocolPorts::Port(TransportProtocol::Tcp, ports));
+    impairment_of(&path_of(row, to), packets.unwrap_or(ProtocolPorts::All))
 }
 
 /// Moves the whole round-trip delay of Service traffic onto the replies again, after the
@@ -333,7 +425,7 @@ mod tests {
             &[from_value(slice).unwrap()],
         );
         let notes = route(&mut network, &pods, &services);
-        (network, longhaul_core::message::texts(notes))
+        (network, notes)
     }
 
     fn rules(network: &NetworkImpairments, from: usize, to: usize) -> Vec<String> {

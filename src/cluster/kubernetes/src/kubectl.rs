@@ -12,6 +12,7 @@ use std::net::IpAddr;
 use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
 
+use ipnet::IpNet;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -21,8 +22,10 @@ pub(crate) use self::error::{RejectionReason, default_if};
 use super::node_delays::{DELAYS_PLURAL, UnvalidatedNodeDelays};
 use super::node_latencies::{GROUP, LatenciesObject, PLURAL, read_row};
 use longhaul_core::child::bounded_command::{self, StdinSource};
-use longhaul_rescheduler::cluster::{Endpoints, Metadata, Node, PartialObject, Pod};
+use longhaul_core::topology::NodeName;
+use longhaul_rescheduler::cluster::{Metadata, Node, PartialObject, Pod};
 use longhaul_rescheduler::time::Timestamp;
+use longhaul_testbed::TestbedError;
 
 /// Default namespace and application name of the testbed's pods.
 pub(crate) const TESTBED: &str = "longhaul-testbed";
@@ -104,6 +107,43 @@ pub struct TestbedNode {
     pub addresses: Vec<IpAddr>,
     /// Pod CIDRs of the node, if the cluster assigns them per node.
     pub pod_networks: Vec<String>,
+    /// The node's row, if a file's rows go to the nodes by their order.
+    pub row: Option<NodeName>,
+}
+
+impl TestbedNode {
+    /// Returns a node without a pod. Its session fails, but it and its peers get their objects.
+    pub(crate) fn without_agent(node: &Node) -> Self {
+        Self {
+            name: node.metadata.name.clone(),
+            uid: node.metadata.uid.clone(),
+            addresses: node.internal_addresses().collect(),
+            pod_networks: node
+                .pod_networks()
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn networks(&self) -> Result<Vec<IpNet>, TestbedError> {
+        let networks = self.pod_networks.iter().map(|network| network.parse());
+        Ok(networks
+            .collect::<Result<_, _>>()
+            .map_err(|error| format!("invalid pod network on node {}: {error}", self.name))?)
+    }
+
+    #[cfg(feature = "cluster")]
+    pub(crate) fn to_node(&self) -> Result<longhaul_core::topology::Node, TestbedError> {
+        let name = self
+            .name
+            .parse()
+            .map_err(longhaul_testbed::port::mismatch)?;
+        let mut node = crate::pod_delays::with_addresses(name, &self.addresses);
+        node.networks.extend(self.networks()?);
+        Ok(node)
+    }
 }
 
 pub(crate) fn by_name(nodes: &[Node]) -> BTreeMap<&str, &Node> {
@@ -139,17 +179,11 @@ pub(crate) fn running(pods: &[Pod], nodes: &[Node]) -> Result<Vec<TestbedNode>, 
 
 fn testbed_node(pod: &Pod, node: &Node, address: IpAddr) -> TestbedNode {
     TestbedNode {
-        name: node.metadata.name.clone(),
-        uid: node.metadata.uid.clone(),
         pod: pod.metadata.name.clone(),
         addresses: std::iter::once(address)
             .chain(node.internal_addresses().filter(|other| *other != address))
             .collect(),
-        pod_networks: node
-            .pod_networks()
-            .iter()
-            .map(ToString::to_string)
-            .collect(),
+        ..TestbedNode::without_agent(node)
     }
 }
 
@@ -284,7 +318,7 @@ impl Kubectl {
     }
 
     /// Returns `true` if the testbed was installed so recently that its pods may be missing.
-    fn is_new_testbed(&self) -> bool {
+    pub(crate) fn is_new_testbed(&self) -> bool {
         let selector = format!("--field-selector=metadata.name={TESTBED}");
         let sets = self.installed::<PartialObject>("daemonsets", &selector, TESTBED);
         sets.is_ok_and(|sets| sets.iter().any(|set| is_new(&set.metadata)))
@@ -325,13 +359,6 @@ impl Kubectl {
         let exec = format!("exec --stdin --namespace {set} --container {CONTAINER}");
         command.extend(exec.split(' ').map(str::to_owned));
         command
-    }
-
-    /// Returns the ports of the API server.
-    pub fn server_ports(&self) -> Result<Vec<u16>, KubectlError> {
-        let endpoints = "get endpoints kubernetes --namespace=default --output=json";
-        let found: Endpoints = self.read(&endpoints.split(' ').collect::<Vec<_>>())?;
-        Ok(found.ports().collect())
     }
 
     /// Reads the `NodeDelays` objects of all nodes. Returns an empty list if the cluster lacks the
@@ -509,6 +536,7 @@ pub(crate) mod tests {
             pod: "p".to_owned(),
             addresses: vec!["10.0.0.1".parse().unwrap(), "fd00::1".parse().unwrap()],
             pod_networks: vec!["10.244.0.0/24".to_owned()],
+            row: None,
         };
         let nodes = [longhaul_core::json::from_value(node).unwrap()];
         assert_eq!(

@@ -25,7 +25,6 @@ mod connectivity_monitor;
 pub mod cron_job;
 mod delay_changes;
 mod delay_lifetime;
-#[cfg(feature = "cluster")]
 mod delay_verification;
 pub mod kubectl;
 mod latency_matrix;
@@ -51,11 +50,13 @@ mod proxy_files;
 mod qos_labels;
 pub mod recorded_paths;
 mod region_pod;
+mod row_assignment;
 #[cfg(feature = "cluster")]
 pub mod scheduler_extender;
 #[cfg(test)]
 mod schema_tests;
 mod serde_units;
+mod service_entrances;
 mod service_ports;
 mod spec_parsing;
 mod stored_intent;
@@ -87,7 +88,6 @@ pub use pod_delays::{
     RegionDelays, RegionPath, UnsupportedImpairment,
 };
 pub use pod_discovery::{PODS, PodError, PodQuery, REGION};
-pub use pod_networks::{PodNetworks, PodOutsideNodeNetwork};
 pub use region_pod::{RegionPod, region_of};
 pub use spec_parsing::SpecError;
 

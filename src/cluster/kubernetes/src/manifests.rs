@@ -135,8 +135,11 @@ pub struct ManifestOptions {
 }
 
 /// Default image of longhaul. It is tagged with the version, so that nodes never use a cached older
-/// image.
-pub const DEFAULT_IMAGE: &str = concat!("longhaul:", env!("CARGO_PKG_VERSION"));
+/// image. A release names its image in a registry: see `dist/build`.
+pub const DEFAULT_IMAGE: &str = match option_env!("LONGHAUL_RELEASE_IMAGE") {
+    Some(image) => image,
+    None => concat!("longhaul:", env!("CARGO_PKG_VERSION")),
+};
 /// Default image of kube-scheduler.
 pub const DEFAULT_SCHEDULER_IMAGE: &str = "registry.k8s.io/kube-scheduler:v1.34.0";
 

@@ -128,6 +128,9 @@ pub struct NodeDelaysStatus {
     /// timeline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed_at: Option<String>,
+    /// The spec in force as JSON text, while the object's own is invalid.
+    #[serde(default)]
+    pub last_valid: Option<String>,
     /// The status conditions `Accepted`, `Applied`, `Effective` and `Interrupted`.
     #[serde(default)]
     pub conditions: Vec<Condition>,

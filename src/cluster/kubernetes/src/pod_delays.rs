@@ -246,15 +246,19 @@ impl RegionDelays {
 }
 
 pub(crate) fn node(pod: &RegionPod) -> Node {
-    let name = pod.name.parse();
+    // Every valid pod name is also a valid node name.
+    let name = pod.name.parse().unwrap_or_else(|_| NodeName::numbered(0));
+    with_addresses(name, &pod.addresses)
+}
+
+pub(crate) fn with_addresses(name: NodeName, addresses: &[IpAddr]) -> Node {
     let mut node = Node {
-        // Every valid pod name is also a valid node name.
-        name: name.unwrap_or_else(|_| NodeName::numbered(0)),
+        name,
         ipv4: None,
         ipv6: None,
         networks: Vec::new(),
     };
-    for address in &pod.addresses {
+    for address in addresses {
         match address {
             IpAddr::V4(v4) if node.ipv4.is_none() => node.ipv4 = Some(*v4),
             IpAddr::V6(v6) if node.ipv6.is_none() => node.ipv6 = Some(*v6),

@@ -11,6 +11,7 @@ use crate::delay_lifetime::resolved_spec;
 use crate::kubectl::text;
 use crate::pod_delays::{PodDelaysSpec, RegionDelays, RegionPath, node};
 use crate::region_pod::{RegionPod, region_of};
+use crate::service_entrances::{HandshakeProof, ServicePaths};
 use crate::spec_parsing::{SpecError, parse_spec};
 use longhaul_agent::intent::NodeIntent;
 use longhaul_network::intended::{Expiry, LookupNode, NameScope, Rules};
@@ -172,17 +173,42 @@ impl ValidatedPodDelays {
         for network in ruled.iter_mut().chain([&mut base]) {
             route(network, pods, services);
         }
+        let row = |network: &NetworkImpairments, from| {
+            let path = |from: usize, to: usize| network.paths[from * pods.len() + to].clone();
+            let mut row = network.row(&scope.nodes, from);
+            ServicePaths::new(pods, services, &path).add_entrances(from, &mut row);
+            row
+        };
         let rejections = self.rules.untimed_rejections();
         let wanted = pods.iter().enumerate().filter(|(_, pod)| is_wanted(pod));
         let intents = wanted.map(|(from, pod)| {
-            let base = base.row(&scope.nodes, from);
+            let base = row(&base, from);
             let mut intent = NodeIntent::new(base, rejections.for_node(&scope, from));
             if let Some(ruled) = &ruled {
-                intent.set_row(ruled.row(&scope.nodes, from));
+                intent.set_row(row(ruled, from));
             }
             (pod.clone(), intent)
         });
         intents.collect()
+    }
+
+    /// Describes the Services that miss the impairments, and chooses a connection that proves the
+    /// others, from a pod for which `is_client` holds.
+    pub(crate) fn check_services(
+        &self,
+        pods: &[RegionPod],
+        services: &[ClusterIpService],
+        is_client: impl Fn(&RegionPod) -> bool,
+    ) -> (Vec<String>, Option<HandshakeProof>) {
+        let mut network = self.rules.on_network(&self.scope(pods), self.network(pods));
+        let mut missed = route(&mut network, pods, services);
+
+        let path = |from: usize, to: usize| network.paths[from * pods.len() + to].clone();
+        let paths = ServicePaths::new(pods, services, &path);
+        missed.extend(paths.missed());
+        let mut clients = Vec::from_iter(0..pods.len());
+        clients.retain(|pod| !pods[*pod].is_ending && is_client(&pods[*pod]));
+        (missed, paths.proof(&clients))
     }
 
     /// Returns the impairments of all paths between `pods`, with overrides but without rules.

@@ -4,27 +4,21 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use longhaul_rescheduler::api::{PODS, list_map};
+use longhaul_rescheduler::api::{
+    ApiClient, ApiError, PODS, ResourceKind, kind, list_if_installed, list_map,
+};
 use longhaul_rescheduler::cluster::{BlockAffinity, Pod};
+use longhaul_testbed::port::mismatch;
+use longhaul_testbed::{ErrorKind, TestbedError};
 
-use super::kubectl::{Kubectl, KubectlError, RejectionReason, TestbedNode, node_name};
+use super::kubectl::{TestbedNode, node_name};
 
 /// The resource kinds that record Calico's per-node address blocks: one from its CRD and one from
 /// its own API server.
-const CALICO: [&str; 2] = [
-    "blockaffinities.crd.projectcalico.org",
-    "blockaffinities.projectcalico.org",
+const CALICO: [ResourceKind; 2] = [
+    kind("crd.projectcalico.org", "v1", "blockaffinities"),
+    kind("projectcalico.org", "v3", "blockaffinities"),
 ];
-
-/// The result of checking that each pod's address is in its node's networks. Only objects that the
-/// user may read are checked.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct PodNetworks {
-    /// A pod whose address is outside its node's networks, if any.
-    pub stray: Option<PodOutsideNodeNetwork>,
-    /// A warning if some objects could not be read.
-    pub caveat: Option<String>,
-}
 
 /// A pod whose address is in no network of its node.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -35,42 +29,41 @@ pub struct PodNetworks {
      encapsulates pod traffic between nodes, or list the pod networks under `nodes:` in an \
      impairment file"
 )]
-pub struct PodOutsideNodeNetwork {
-    pub node: String,
-    pub address: IpAddr,
+struct PodOutsideNodeNetwork {
+    node: String,
+    address: IpAddr,
 }
 
-impl Kubectl {
-    /// Adds Calico's address blocks to `nodes`, and looks for a pod outside its node's networks.
-    pub fn complete_networks(
-        &self,
-        nodes: &mut [TestbedNode],
-    ) -> Result<PodNetworks, KubectlError> {
-        let mut caveat = None;
-        let mut is_known = false;
-        for kind in CALICO {
-            match self.list(&[kind]) {
-                Ok(blocks) => {
-                    add_blocks(nodes, &blocks);
-                    is_known = true;
-                }
-                Err(error) if error.reason() == RejectionReason::UnknownKind => {}
-                Err(KubectlError::Failed(message)) => {
-                    caveat = Some(format!(
-                        "cannot read the pod networks that Calico assigns to nodes: {message}"
-                    ));
-                }
-                Err(error) => return Err(error),
+/// Adds Calico's address blocks to `nodes`, and fails if a pod is outside its node's networks.
+/// Returns a warning if some networks may be missing.
+pub(crate) fn complete_networks(
+    api: &dyn ApiClient,
+    nodes: &mut [TestbedNode],
+) -> Result<Option<String>, TestbedError> {
+    let failed = |error: ApiError| TestbedError::new(ErrorKind::Tool, error);
+    let mut caveat = None;
+    for kind in CALICO {
+        match list_if_installed(api, kind) {
+            Ok(blocks) if blocks.is_empty() => {}
+            // Both kinds list the same blocks.
+            Ok(blocks) => {
+                add_blocks(nodes, &blocks);
+                caveat = None;
+                break;
+            }
+            Err(error) => {
+                let what = "cannot read the pod networks that Calico assigns to nodes";
+                caveat = Some(format!("{what}: {error}"));
             }
         }
-        let running = format!("{}?fieldSelector=status.phase%3DRunning", PODS.path(None));
-        let strays = list_map(self, &running, |pod| stray(nodes, &pod))
-            .map_err(|error| KubectlError::Failed(error.to_string()))?;
-        Ok(PodNetworks {
-            stray: strays.into_iter().flatten().next(),
-            // Both kinds list the same blocks, so reading either one is enough.
-            caveat: caveat.filter(|_| !is_known),
-        })
+    }
+
+    let running = format!("{}?fieldSelector=status.phase%3DRunning", PODS.path(None));
+    let strays = list_map(api, &running, |pod| stray(nodes, &pod)).map_err(failed)?;
+    match (strays.into_iter().flatten().next(), caveat) {
+        (Some(stray), Some(caveat)) => Err(mismatch(format!("{caveat}: {stray}"))),
+        (Some(stray), None) => Err(mismatch(stray)),
+        (None, caveat) => Ok(caveat),
     }
 }
 
@@ -131,7 +124,9 @@ mod tests {
         ];
         add_blocks(
             &mut nodes,
-            &blocks.map(|spec| longhaul_core::json::from_value(json!({ "spec": spec })).unwrap()),
+            &blocks.map(|spec| {
+                longhaul_core::json::from_value::<BlockAffinity>(json!({ "spec": spec })).unwrap()
+            }),
         );
         assert_eq!(nodes[0].pod_networks, ["10.244.0.0/24"]);
         assert_eq!(nodes[1].pod_networks, ["192.168.7.0/26"]);

@@ -8,6 +8,8 @@ use std::time::{Duration, SystemTime};
 
 use crate::node_latencies::{LatenciesObject, PathLatency};
 use crate::peer_selection::MAX_FULL_MESH_NODES;
+use longhaul_core::units::Rtt;
+use longhaul_verify::recording::{PathSample, ProbeTimes};
 
 /// Resolution of `measuredAt`. A recorder may add milliseconds to it.
 const RESOLUTION: Duration = Duration::from_secs(1);
@@ -25,7 +27,27 @@ pub struct PendingSample {
     pub result: Option<(u32, PathLatency)>,
 }
 
+impl PathLatency {
+    /// Returns the line of a recording for this result of `probes` probes.
+    pub(crate) fn sample(&self, from: &str, probes: u32) -> PathSample {
+        let times = self.p50.map(|median| ProbeTimes {
+            median: median.as_duration(),
+            min: self.min.map(Rtt::as_duration),
+            max: self.max.map(Rtt::as_duration),
+            is_round_trip: true,
+        });
+        PathSample::measured(from, &self.to, probes, self.lost, times)
+    }
+}
+
 impl PendingSample {
+    pub fn sample(&self) -> PathSample {
+        match &self.result {
+            Some((probes, path)) => path.sample(&self.from, *probes),
+            None => PathSample::gap(&self.from, &self.to),
+        }
+    }
+
     fn gap(path: &PathKey, at: SystemTime) -> Self {
         Self {
             at,

@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use crate::membership::Membership;
 use longhaul_shaping::PacketSelector;
 
 /// The interface name that means those of [`HostSettings::interfaces`]. No real name has a colon.
+/// If a client sends no settings, the agent derives them from [its routes](crate::peer_routes).
 pub const ROUTED_INTERFACES: &str = "auto:routes";
 
 /// Returns the words for what a daemon with this interface name impairs.
@@ -75,7 +77,14 @@ pub struct HostSettings {
     /// The interfaces that lead to the peers.
     pub interfaces: BTreeSet<String>,
     /// Destinations that only this interface may impair, as their packets then pass a second one.
+    /// The first address of a network stands for all.
     pub stacked: BTreeMap<IpAddr, String>,
+    /// Further addresses of peers, each with the network whose impairments it gets.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub aliases: BTreeMap<IpAddr, IpNet>,
+    /// The outer packets of impaired tunnels, which must not be impaired again.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub tunnelled: BTreeSet<PacketSelector>,
     /// The packets of longhaul's own ssh connections, which pass a path that is cut.
     pub control: BTreeSet<PacketSelector>,
     /// The link-local addresses of the peers, each with an impaired address of its host.
@@ -94,6 +103,8 @@ impl HostSettings {
     pub(crate) fn add(&mut self, earlier: &Self) {
         self.interfaces.extend(earlier.interfaces.iter().cloned());
         self.control.extend(&earlier.control);
+        self.aliases.extend(&earlier.aliases);
+        self.tunnelled.extend(&earlier.tunnelled);
         // A host that has a new address of this kind no longer needs its old one.
         let described: BTreeSet<IpAddr> = self.link_local.values().copied().collect();
         for (alias, address) in &earlier.link_local {

@@ -47,6 +47,7 @@ mod observer;
 mod orphan_cleanup;
 #[cfg(feature = "cli")]
 pub mod panic_command;
+pub mod peer_routes;
 pub mod peer_version;
 pub mod pod_namespaces;
 pub mod pod_start_gate;

@@ -9,7 +9,8 @@ use std::time::Duration;
 use anyhow::Context;
 
 use super::{interface_lock, pod_namespaces};
-use longhaul_tc::netlink::{Connection, link};
+use longhaul_tc::netlink::Connection;
+use longhaul_tc::netlink::link::{self, Link};
 use longhaul_tc::{DEVICE, remove_all};
 
 /// Interval between checks for orphaned delays. Delays are orphaned if two consecutive checks find
@@ -50,9 +51,10 @@ pub(super) fn run(watch_pods: bool) -> anyhow::Result<Infallible> {
 /// Returns `true` if the current network namespace has delays that no process owns.
 fn is_orphaned() -> anyhow::Result<bool> {
     let mut kernel = Connection::open().context("cannot open a netlink connection")?;
-    let device =
-        link::find(&mut kernel, DEVICE).context("cannot look up longhaul's network device")?;
-    Ok(device.is_some()
+    let links = link::list(&mut kernel).context("cannot look up longhaul's network devices")?;
+    // Each of several interfaces has a device with its index as a suffix.
+    let is_own = |link: &Link| link.name.split('-').next() == Some(DEVICE);
+    Ok(links.iter().any(is_own)
         && interface_lock::all()
             .context("cannot list the sockets of this network namespace")?
             .is_empty())

@@ -87,6 +87,15 @@ impl IcmpProber {
         }
     }
 
+    /// Makes the prober wait only for replies, as its peers send it no probes.
+    #[must_use]
+    pub fn without_peers(self) -> Self {
+        Self {
+            has_targets: true,
+            ..self
+        }
+    }
+
     /// Lets a prober for many nodes send the probes of several rounds at once, as waking up costs
     /// more than a probe. Its probes must not pass a common queue.
     #[must_use]

@@ -26,7 +26,11 @@ pub struct ResourceKind {
     pub plural: &'static str,
 }
 
-const fn kind(group: &'static str, version: &'static str, plural: &'static str) -> ResourceKind {
+pub const fn kind(
+    group: &'static str,
+    version: &'static str,
+    plural: &'static str,
+) -> ResourceKind {
     ResourceKind {
         group,
         version,
@@ -34,11 +38,11 @@ const fn kind(group: &'static str, version: &'static str, plural: &'static str) 
     }
 }
 
-pub(crate) const NODES: ResourceKind = kind("", "v1", "nodes");
+pub const NODES: ResourceKind = kind("", "v1", "nodes");
 pub const PODS: ResourceKind = kind("", "v1", "pods");
 pub(crate) const SERVICES: ResourceKind = kind("", "v1", "services");
 pub(crate) const SECRETS: ResourceKind = kind("", "v1", "secrets");
-pub(crate) const CLAIMS: ResourceKind = kind("", "v1", "persistentvolumeclaims");
+pub const CLAIMS: ResourceKind = kind("", "v1", "persistentvolumeclaims");
 pub(crate) const DEPLOYMENTS: ResourceKind = kind("apps", "v1", "deployments");
 pub(crate) const REPLICA_SETS: ResourceKind = kind("apps", "v1", "replicasets");
 pub(crate) const BUDGETS: ResourceKind = kind("policy", "v1", "poddisruptionbudgets");
@@ -105,6 +109,8 @@ pub enum PatchKind {
     Strategic,
     /// A JSON merge patch. Custom resources accept no strategic one.
     Merge,
+    /// A JSON patch of the object.
+    Json,
     /// A JSON patch of the status subresource.
     Status,
     /// Like [`Self::Status`], but as a dry run.
@@ -179,6 +185,29 @@ pub(crate) fn decode<T: DeserializeOwned>(path: &str, bytes: &[u8]) -> Result<T,
             "cannot parse the API server's response to {path}: {error}"
         ))
     })
+}
+
+/// Lists a kind in all namespaces. Returns an empty list if the cluster lacks the kind.
+pub fn list_if_installed<T: DeserializeOwned>(
+    api: &dyn ApiClient,
+    kind: ResourceKind,
+) -> Result<Vec<T>, ApiError> {
+    match list(api, &kind.path(None)) {
+        Err(ApiError::NotFound(_)) => Ok(Vec::new()),
+        // The server checks rights before it checks that the kind exists.
+        Err(ApiError::Forbidden(_)) if !is_installed(api, kind)? => Ok(Vec::new()),
+        objects => objects,
+    }
+}
+
+fn is_installed(api: &dyn ApiClient, kind: ResourceKind) -> Result<bool, ApiError> {
+    let path = format!("/apis/{}/{}", kind.group, kind.version);
+    let group: Value = match api.get(&path) {
+        Err(ApiError::NotFound(_)) => return Ok(false),
+        answer => decode(&path, &answer?)?,
+    };
+    let mut kinds = group["resources"].as_array().into_iter().flatten();
+    Ok(kinds.any(|known| known["name"] == kind.plural))
 }
 
 /// Reads an object. Returns `None` if it does not exist.

@@ -16,17 +16,30 @@ pub struct MeasuredDelays {
     pub interval: Duration,
     /// The last time at which longhaul changed the delays, if that is known.
     pub changed_at: Option<SystemTime>,
-    /// True if longhaul treats some ports or protocols differently, which pings cannot show.
-    pub has_service_rule: bool,
+    /// The delays of the application that the measurement cannot show, if there are any.
+    pub unmeasured: Option<UnmeasuredDelays>,
 }
 
-/// The measurement may not apply to the application's connections.
-#[derive(Debug, Clone, Copy, thiserror::Error)]
-#[error(
-    "the nodes' delays differ by port or protocol, which the measurement cannot show; `longhaul \
-     status --kube` lists these rules"
-)]
-pub struct ServiceRule;
+/// The reason why the measurement may not apply to the application's connections.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum UnmeasuredDelays {
+    #[error(
+        "the nodes' delays differ by port or protocol, which the measurement cannot show; \
+         `longhaul status --kube` lists these rules"
+    )]
+    ServiceRule,
+    /// Holds the namespace and the name of the object.
+    #[error(
+        "the PodDelays `{0}` delays pods of this namespace, which the measurement between the \
+         nodes cannot show; `longhaul status --kube` says how to remove it"
+    )]
+    PodDelays(String),
+    #[error(
+        "a running command delays pods of this namespace, which the measurement between the nodes \
+         cannot show"
+    )]
+    HeldPods,
+}
 
 /// The delays in force have not been measured yet.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
@@ -42,13 +55,9 @@ pub struct OutdatedDelays {
 }
 
 impl MeasuredDelays {
-    /// Fails unless all packets between two nodes get the delay that was measured.
-    pub fn check_services(&self) -> Result<(), ServiceRule> {
-        if self.has_service_rule {
-            Err(ServiceRule)
-        } else {
-            Ok(())
-        }
+    /// Fails unless the application's packets between two nodes get the delay that was measured.
+    pub fn check_coverage(&self) -> Result<(), UnmeasuredDelays> {
+        self.unmeasured.clone().map_or(Ok(()), Err)
     }
 
     /// Fails unless the measurement shows the delays in force.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use crate::measurement_thread::ThreadMessage;
 use crate::slow_rounds::SlowRounds;
-use crate::{MeasurementEvent, PathSample, RoundSchedule, TraceRecorder, WatchError};
+use crate::{MeasurementEvent, RoundSchedule, WatchError};
 use longhaul_agent::protocol::{BackendCounters, NodeStatus};
 use longhaul_core::message::{self, Message, results};
 use longhaul_core::topology::{Node, NodeName};
@@ -19,6 +19,7 @@ use longhaul_report::verdict_text::undecided_causes;
 use longhaul_testbed::port::ConnectedTestbed;
 use longhaul_testbed::{MeasureOptions, TestbedError};
 use longhaul_verify::judgement::link_lines;
+use longhaul_verify::recording::{PathSample, TraceRecorder};
 use longhaul_verify::{LiveMeasurement, LiveSettings, MeasurementListener, measure_in_force};
 
 /// Maximum number of attempts at a round.

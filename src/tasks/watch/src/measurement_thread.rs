@@ -7,7 +7,6 @@ use std::thread;
 use std::time::Duration;
 
 use crate::measurement_loop::MeasurementLoop;
-use crate::{RecordingError, TraceRecorder};
 use longhaul_core::message::Message;
 use longhaul_core::topology::NodeName;
 use longhaul_core::units::Span;
@@ -16,6 +15,7 @@ use longhaul_report::measurement_rounds::MeasurementRound;
 use longhaul_report::traffic_counts::NodeTraffic;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::ConnectedTestbed;
+use longhaul_verify::recording::{RecordingError, TraceRecorder};
 
 /// Minimum and maximum time between two probes of a path.
 const PROBE_INTERVALS: (Span, Span) = (Span::from_millis(8), Span::from_millis(100));

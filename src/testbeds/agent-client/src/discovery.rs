@@ -1,7 +1,6 @@
 //! Asks the hosts for their networks and their stored members.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr};
 
 use super::member_state::MemberState;
 use super::{HostConnection, HostTestbed, node_list};
@@ -9,6 +8,7 @@ use crate::inventory::{HostAccess, InterfaceChoice};
 use crate::node_list::HostProblem;
 use longhaul_agent::host_protocol::{ROUTED_INTERFACES, Survey, SurveyRequest};
 use longhaul_agent::membership::Member;
+use longhaul_agent::peer_routes::ELSEWHERE;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_agent::protocol::{ALL_INTERFACES, Request, Response};
 use longhaul_core::message::Message;
@@ -18,9 +18,6 @@ use longhaul_testbed::layout::{HostLayout, HostView};
 use longhaul_testbed::node_operations::failure_of;
 use longhaul_testbed::phrases::first_items;
 use longhaul_testbed::port::{ConnectPurpose, mismatch};
-
-/// An address for documentation, whose route is usually the default one. Nothing is sent to it.
-const ELSEWHERE: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 51, 100, 253));
 
 impl HostTestbed {
     /// Builds the nodes anew, after hosts have been connected.

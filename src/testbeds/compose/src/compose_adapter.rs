@@ -22,9 +22,9 @@ use longhaul_network::intended::{IntendedNetwork, LookupNode, NameScope, Regions
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::port::{
     AdapterStatus, ClaimKind, ConnectPurpose, ConnectedTestbed, DelayFollower, DelayGap,
-    DelayHolder, FaultWitness, LockOwnerSettings, MonitorEvent, NamesInFiles, NodeTracker,
-    OperationReport, RuleEditOutcome, ServicePort, TestbedAdapter, TestbedFacts, TestbedIdentity,
-    TestbedLock, UnresolvedDelays, change_on_agents, follow_restarts, in_order, keep_for, mismatch,
+    DelayHolder, FaultWitness, LockOwnerSettings, MonitorEvent, NodeTracker, OperationReport,
+    RuleEditOutcome, ServicePort, TestbedAdapter, TestbedFacts, TestbedIdentity, TestbedLock,
+    UnresolvedDelays, change_on_agents, follow_restarts, in_order, keep_for, mismatch,
     missing_entry, refresh_on_agents, regions_of, wait_for_hold,
 };
 use longhaul_testbed::transaction::MatrixRefresh;
@@ -228,7 +228,6 @@ impl TestbedAdapter for ComposeAdapter {
             delays_all_addresses: false,
             shared_links: None,
             tcp: None,
-            names_in_files: NamesInFiles::Own,
             advice_on_mismatch: None,
         }
     }

@@ -15,7 +15,7 @@ use longhaul_network::intended::{IntendedNetwork, LookupNode, NameScope, Regions
 use longhaul_testbed::membership::has_network;
 use longhaul_testbed::port::{
     AdapterStatus, ClaimKind, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayHolder,
-    NamesInFiles, OperationReport, RuleEditOutcome, TestbedAdapter, TestbedFacts, TestbedIdentity,
+    OperationReport, RuleEditOutcome, TestbedAdapter, TestbedFacts, TestbedIdentity,
     TestbedSelection, TrialNodes, UnresolvedDelays, fit_members, keep_for, mismatch,
     refresh_on_agents, regions_of, wait_for_hold,
 };
@@ -159,7 +159,6 @@ impl TestbedAdapter for InventorySelection {
             delays_all_addresses: false,
             shared_links: None,
             tcp: None,
-            names_in_files: NamesInFiles::Own,
             advice_on_mismatch: None,
         }
     }

@@ -16,8 +16,8 @@ use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::link_counters::SharedLinks;
 use longhaul_testbed::port::{
     AdapterStatus, ClaimKind, CleanupReport, ConnectPurpose, ConnectedTestbed, DelayHolder,
-    FaultWitness, LockOwnerSettings, NamesInFiles, OperationReport, RuleEditOutcome,
-    TestbedAdapter, TestbedFacts, TestbedIdentity, TestbedLock, TestbedSelection, change_on_agents,
+    FaultWitness, LockOwnerSettings, OperationReport, RuleEditOutcome, TestbedAdapter,
+    TestbedFacts, TestbedIdentity, TestbedLock, TestbedSelection, change_on_agents,
 };
 use longhaul_testbed::{Testbed, TestbedError};
 
@@ -107,7 +107,6 @@ impl TestbedAdapter for LabAdapter {
                 .ok()
                 .map(|folder| SharedLinks::in_folder(&folder)),
             tcp: super::lab_tcp_settings(&self.name),
-            names_in_files: NamesInFiles::Own,
             advice_on_mismatch: None,
         }
     }

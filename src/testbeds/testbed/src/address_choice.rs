@@ -5,24 +5,7 @@ use std::net::IpAddr;
 
 use super::layout::{HostLayout, HostView};
 use longhaul_core::topology::NodeIndex;
-
-/// Interfaces that wrap packets into others, which then take another interface.
-const TUNNELS: [&str; 14] = [
-    "geneve",
-    "gre",
-    "gretap",
-    "ip6gre",
-    "ip6gretap",
-    "ip6tnl",
-    "ipip",
-    "ovpn",
-    "sit",
-    "tun",
-    "vti",
-    "vxlan",
-    "wireguard",
-    "xfrm",
-];
+use longhaul_tc::netlink::tunnels::TUNNELS;
 
 impl HostView {
     pub(super) fn is_tunnel(&self, name: &str) -> bool {

@@ -8,10 +8,8 @@ use longhaul_agent::host_protocol::{HostSettings, Survey};
 use longhaul_core::message::Message;
 use longhaul_core::topology::{Node, NodeIndex};
 use longhaul_shaping::{PacketSelector, PortRange, PortSide, ProtocolPorts, TransportProtocol};
+use longhaul_tc::netlink::tunnels::STACKED;
 use std::net::SocketAddr;
-
-/// Interfaces whose packets also pass the interface beneath them, with the same destination.
-const STACKED: [&str; 4] = ["bridge", "ipvlan", "macvlan", "vlan"];
 
 type NodePair = (NodeIndex, NodeIndex);
 

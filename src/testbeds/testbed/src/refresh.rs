@@ -71,6 +71,28 @@ impl RefreshOutcome {
             .extend(missed.map(|(name, why)| (name, RefreshedNode::Missed(why))));
     }
 
+    pub fn until_text(&self) -> Option<String> {
+        Some(humantime::format_rfc3339_seconds(self.until?).to_string())
+    }
+
+    /// Returns the last line of a refresh with the delays of `source`.
+    pub fn verdict(&self, source: &str) -> Message {
+        let testbed = &self.identity;
+        let count = self.nodes.len();
+        let served = count - self.missed().count();
+        let end = (self.until_text()).map_or_default(|until| format!(", until {until}"));
+        Message::verdict(if served == count {
+            format!("refreshed {testbed}: {source}{end}")
+        } else if served == 0 {
+            format!("FAIL: no {} of {testbed} was refreshed", testbed.noun)
+        } else {
+            format!(
+                "FAIL: refreshed only {served} of {count} {}s of {testbed}: {source}{end}",
+                testbed.noun
+            )
+        })
+    }
+
     /// Returns the nodes that are not served, each with the reason.
     pub fn missed(&self) -> impl Iterator<Item = (&NodeName, &str)> {
         self.nodes.iter().filter_map(|(name, state)| match state {

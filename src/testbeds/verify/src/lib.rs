@@ -1,4 +1,5 @@
-//! The measurements of a verification: delays, full-size packets and link rates.
+//! The measurements of a verification: delays, full-size packets and link rates, and their
+//! [`recording`].
 //!
 //! This crate uses only the interface of testbeds, and knows no adapter.
 
@@ -17,6 +18,7 @@ mod own_latency;
 mod pacing;
 mod path_subset;
 mod probe_interval;
+pub mod recording;
 mod remeasurement;
 mod target_failures;
 mod verify_in_force;

@@ -1,29 +1,33 @@
 //! A session with the agent of a node or pod. The delays last as long as the session.
 
-use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, bail};
 use longhaul_agent::hold_request;
+use longhaul_agent::host_protocol::ROUTED_INTERFACES;
 use longhaul_agent::intent::NodeIntent;
+use longhaul_agent::peer_routes::{Destinations, PeerRoutes};
 use longhaul_agent::protocol::{NodeStatus, ReplayPhase, ReplayProgress, ReplayResumption};
 use longhaul_agent_client::inventory::{Host, InterfaceChoice};
 use longhaul_agent_client::{HostTestbed, RemoteShell};
 use longhaul_core::units::{Rtt, Span};
-use longhaul_measure::{IcmpProber, ProbeError, Prober, StopSignal, percentile};
-use longhaul_shaping::{Backend, BackendChoice, Row, RowPath};
-use longhaul_tc::netlink::{Connection, route_lookup};
+use longhaul_measure::{
+    IcmpProber, ProbeError, ProbePattern, ProbeRequest, Prober, StopSignal, percentile,
+};
+use longhaul_shaping::{Backend, BackendChoice, Row};
 use longhaul_testbed::{Sessions, Testbed};
 
 use super::measurement_status::round_trips;
 use super::measuring_agent::order;
-use crate::delay_verification::{PingTarget, VerificationOutcome, judge, peers};
+use crate::delay_verification::{PingTarget, VerificationOutcome, judge, node_targets, peers};
 use crate::node_timeline::{intent_at, unix_nanos};
 use crate::testbeds::{host, inventory};
 
 /// Number of pings sent to each peer when verifying the delays.
 const PINGS: u32 = 3;
+/// Number of peers that a pod pings.
+const POD_PEERS: usize = 3;
 /// Lead time before the first ping.
 const LEAD_TIME: Duration = Duration::from_millis(50);
 /// The time that an agent may take to switch to the next step.
@@ -55,6 +59,8 @@ struct AppliedDelays {
     hosts: Box<dyn Testbed>,
     plan: DelayPlan,
     backend: Backend,
+    /// The destinations of a node, and its routes to them when the delays were applied.
+    routes: Option<(Destinations, PeerRoutes)>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -78,6 +84,14 @@ impl AppliedDelays {
             }),
         };
         is_own.then_some(status)
+    }
+
+    /// Returns `true` if the delays follow `plan`, on the interfaces that lead to the peers now.
+    fn follows(&self, plan: &DelayPlan) -> bool {
+        let is_rerouted = |(destinations, routes): &(Destinations, PeerRoutes)| {
+            destinations.routes().is_ok_and(|now| now != *routes)
+        };
+        self.plan == *plan && !self.routes.as_ref().is_some_and(is_rerouted)
     }
 
     fn is_in_force(&mut self) -> bool {
@@ -122,8 +136,8 @@ impl DelaySession {
     ) -> anyhow::Result<Option<Backend>> {
         let has_own_rules =
             intent.rules().next_expiry().is_some() || !intent.node_rules().rejections().is_empty();
-        let all_paths = [&intent.row().paths[..], &intent.base().paths].concat();
-        if all_paths.is_empty() && !has_own_rules && self.pod.is_none() {
+        let destinations = Destinations::of_intent(intent);
+        if destinations.is_empty() && !has_own_rules && self.pod.is_none() {
             self.release();
             return Ok(None);
         }
@@ -133,20 +147,15 @@ impl DelaySession {
 
         let plan = DelayPlan::Fixed(Box::new(intent.clone()), choice);
         if let Some(applied) = &self.applied
-            && applied.plan == plan
+            && applied.follows(&plan)
         {
             return Ok(Some(applied.backend));
         }
 
-        let mut hosts = self.take_connection(&all_paths)?;
-        let applied = hosts.apply(vec![intent.clone()], &[choice])?;
-        let backend = applied.first().context(NO_ANSWER)?.backend;
-        self.applied = Some(AppliedDelays {
-            hosts,
-            plan,
-            backend,
-        });
-        Ok(Some(backend))
+        self.replace(plan, destinations, |hosts| {
+            let applied = hosts.apply(vec![intent.clone()], &[choice])?;
+            Ok(applied.first().context(NO_ANSWER)?.backend)
+        })
     }
 
     /// Like [`hold`](Self::hold), for a timeline. The agent joins it at its current step.
@@ -157,7 +166,7 @@ impl DelaySession {
 
         let plan = DelayPlan::Timeline(Box::new(replay.clone()));
         if let Some(applied) = &mut self.applied
-            && applied.plan == plan
+            && applied.follows(&plan)
         {
             if applied.is_in_step(replay) {
                 self.out_of_step_since = None;
@@ -171,12 +180,9 @@ impl DelaySession {
         self.out_of_step_since = None;
 
         let now = SystemTime::now();
-        let mut all_paths = intent_at(replay, now).row().paths.clone();
-        for step in replay.order.steps.iter() {
-            all_paths.extend_from_slice(&step.change.row().paths);
-        }
+        let destinations = Destinations::of_replay(&replay.order);
         // Earlier delays must not last until the first step.
-        if all_paths.is_empty()
+        if destinations.is_empty()
             || replay
                 .order
                 .latest(replay.start_realtime_ns, unix_nanos(now))
@@ -184,29 +190,52 @@ impl DelaySession {
         {
             self.release();
         }
-        if all_paths.is_empty() {
+        if destinations.is_empty() {
             return Ok(None);
         }
 
-        let mut hosts = self.take_connection(&all_paths)?;
-        hosts.reserve()?;
-        let backends = hosts.join_replay(0, replay);
-        hosts.release();
-        let backend = backends?.pop().context(NO_ANSWER)?;
+        self.replace(plan, destinations, |hosts| {
+            hosts.reserve()?;
+            let backends = hosts.join_replay(0, replay);
+            hosts.release();
+            backends?.pop().context(NO_ANSWER)
+        })
+    }
+
+    /// Puts `plan` in force with `apply`. If the node refuses it, the earlier delays stay.
+    fn replace(
+        &mut self,
+        plan: DelayPlan,
+        destinations: Destinations,
+        apply: impl FnOnce(&mut dyn Testbed) -> anyhow::Result<Backend>,
+    ) -> anyhow::Result<Option<Backend>> {
+        let routes = self
+            .pod
+            .is_none()
+            .then(|| destinations.routes())
+            .transpose()?;
+        let routes = routes.map(|routes| (destinations, routes));
+        let (hosts, backend) = if let Some(mut earlier) = self.applied.take() {
+            match apply(&mut *earlier.hosts) {
+                Ok(backend) => (earlier.hosts, backend),
+                Err(error) => {
+                    self.applied = earlier.is_in_force().then_some(earlier);
+                    return Err(error);
+                }
+            }
+        } else {
+            let mut hosts: Box<dyn Testbed> = Box::new(self.connect()?);
+            let backend = apply(&mut *hosts)?;
+            (hosts, backend)
+        };
+
         self.applied = Some(AppliedDelays {
             hosts,
             plan,
             backend,
+            routes,
         });
         Ok(Some(backend))
-    }
-
-    /// Returns the session of the applied delays, or else a new one for these `paths`.
-    fn take_connection(&mut self, paths: &[RowPath]) -> anyhow::Result<Box<dyn Testbed>> {
-        Ok(match self.applied.take() {
-            Some(applied) => applied.hosts,
-            None => Box::new(self.connect(paths)?),
-        })
     }
 
     /// Returns the progress of the applied timeline, if there is one.
@@ -248,16 +277,18 @@ impl DelaySession {
         true
     }
 
-    /// Opens a session with the agent for the pod or, for a node, for the network interface that
-    /// leads to the other nodes.
-    fn connect(&self, paths: &[RowPath]) -> anyhow::Result<HostTestbed> {
+    /// Opens a session with the agent for the pod or, for a node, for the network interfaces that
+    /// lead to the other nodes and their pods.
+    fn connect(&self) -> anyhow::Result<HostTestbed> {
+        // The intent has all addresses that matter, and no peer is part of this session.
+        let address = self.pod.unwrap_or(Ipv4Addr::LOCALHOST.into());
         let host = Host {
             interface: match self.pod {
                 Some(_) => InterfaceChoice::Auto,
-                None => InterfaceChoice::Named(interface_toward(paths)?),
+                None => InterfaceChoice::Named(ROUTED_INTERFACES.to_owned()),
             },
             pod: self.pod,
-            ..host(&self.name, &self.name, Vec::from_iter(self.pod))?
+            ..host(&self.name, &self.name, vec![address])?
         };
         let version = longhaul_core::program::version();
         let mut hosts = HostTestbed::connect(&inventory(vec![host]), &RemoteShell::Here, version)?;
@@ -300,13 +331,15 @@ impl DelaySession {
     pub(super) async fn prove(&mut self) -> VerificationOutcome {
         let mut row = self.current_row();
         let pod = self.pod;
-        if pod.is_some() {
+        let targets = if pod.is_some() {
             // A pod's additional addresses may be cluster IPs, which do not answer pings.
             for path in &mut row.paths {
                 path.selectors.truncate(1);
             }
-        }
-        let targets = peers(&row);
+            peers(&row, POD_PEERS)
+        } else {
+            node_targets(&row)
+        };
         if targets.is_empty() {
             return judge(&targets, &[], 0);
         }
@@ -314,42 +347,56 @@ impl DelaySession {
         let pinged = targets.clone();
         // The replies are delayed too, so this may block for long.
         let pings = tokio::task::spawn_blocking(move || ping_from(pod, &pinged)).await;
-        match pings.map_err(anyhow::Error::from).flatten() {
-            Ok(round_trips) => judge(
-                &targets,
-                &round_trips,
-                self.packets().saturating_sub(before),
-            ),
-            Err(error) => VerificationOutcome {
-                status: "Unknown",
-                reason: "NoProbes",
-                message: error.to_string(),
-            },
+        let round_trips = match pings.map_err(anyhow::Error::from).flatten() {
+            Ok(round_trips) => round_trips,
+            Err(error) => return unknown("NoProbes", error.to_string()),
+        };
+        let finding = judge(
+            &targets,
+            &round_trips,
+            self.packets().saturating_sub(before),
+        );
+
+        let routes = self.applied.as_ref().and_then(|it| it.routes.as_ref());
+        let mut answers = targets.iter().zip(&round_trips);
+        if finding.status == "True"
+            && routes.is_some_and(|(_, routes)| routes.is_incomplete)
+            && !answers.any(|(target, rtt)| target.is_in_network && rtt.is_some())
+        {
+            let why = "cannot verify the delays of pods: their packets enter a tunnel, and no address \
+                       of their networks answered pings";
+            return unknown("NoAnswer", why.to_owned());
         }
+        finding
     }
 }
 
-fn interface_toward(paths: &[RowPath]) -> anyhow::Result<String> {
-    let toward: BTreeSet<IpAddr> = paths
-        .iter()
-        .flat_map(|path| &path.selectors)
-        .filter(|selector| selector.prefix.prefix_len() == selector.prefix.max_prefix_len())
-        .map(|selector| selector.prefix.addr())
-        .collect();
-    Ok(route_lookup::interface_toward(&mut Connection::open()?, &Vec::from_iter(toward))?.name)
+const fn unknown(reason: &'static str, message: String) -> VerificationOutcome {
+    VerificationOutcome {
+        status: "Unknown",
+        reason,
+        message,
+    }
 }
 
-/// Pings `targets` from the node or from a pod. Pinging from a pod needs a dedicated thread, which
-/// stays in the pod's network namespace.
-fn ping_from(pod: Option<IpAddr>, targets: &[PingTarget]) -> anyhow::Result<Vec<Option<Rtt>>> {
-    let Some(pod) = pod else {
-        return ping(targets);
-    };
+/// Runs `work` on a thread of its own, which stays in the network namespace of `pod`.
+pub(super) fn in_pod<T: Send>(
+    pod: IpAddr,
+    work: impl FnOnce() -> anyhow::Result<T> + Send,
+) -> anyhow::Result<T> {
     std::thread::scope(|scope| {
         let thread =
-            scope.spawn(|| longhaul_agent::pod_namespaces::enter(pod).and_then(|_| ping(targets)));
-        thread.join().ok().context("the ping thread panicked")?
+            scope.spawn(|| longhaul_agent::pod_namespaces::enter(pod).and_then(|_| work()));
+        thread.join().ok().context("the probing thread panicked")?
     })
+}
+
+/// Pings `targets` from the node or from a pod.
+fn ping_from(pod: Option<IpAddr>, targets: &[PingTarget]) -> anyhow::Result<Vec<Option<Rtt>>> {
+    match pod {
+        Some(pod) => in_pod(pod, || ping(targets)),
+        None => ping(targets),
+    }
 }
 
 fn ping(targets: &[PingTarget]) -> anyhow::Result<Vec<Option<Rtt>>> {
@@ -363,8 +410,12 @@ fn ping(targets: &[PingTarget]) -> anyhow::Result<Vec<Option<Rtt>>> {
         .chain(targets)
         .map(|peer| peer.address)
         .collect();
-    let order = order(SystemTime::now() + LEAD_TIME, 0, addresses, PINGS, grace);
-    let report = IcmpProber::new(StopSignal::new().map_err(ProbeError::Wait)?).run(&order)?;
+    let order = ProbeRequest {
+        pattern: ProbePattern::Steady,
+        ..order(SystemTime::now() + LEAD_TIME, 0, addresses, PINGS, grace)
+    };
+    let stop = StopSignal::new().map_err(ProbeError::Wait)?;
+    let report = IcmpProber::new(stop).without_peers().run(&order)?;
     Ok((1..=targets.len())
         .map(|index| percentile(&round_trips(&report, index), 50))
         .collect())

@@ -26,8 +26,11 @@ const MAX_BYTES_PER_SECOND: usize = 4_000;
 /// State of a node's delays.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum DelayState {
-    /// The `NodeDelays` object is invalid, so nothing is delayed.
-    Invalid(SpecError),
+    /// The `NodeDelays` object is invalid. The node may keep the delays of an earlier spec.
+    Invalid {
+        fault: SpecError,
+        keeps_earlier: bool,
+    },
     /// The `NodeDelays` object has expired.
     Expired,
     /// The object's spec suspends the delays.
@@ -110,7 +113,14 @@ pub(super) fn status(
         condition(kind, (status, reason, message), now, &before.conditions)
     };
     let (reason, why) = match &state {
-        DelayState::Invalid(_) => (
+        DelayState::Invalid {
+            keeps_earlier: true,
+            ..
+        } => (
+            "Invalid",
+            "the object is invalid, so its last valid spec stays in force",
+        ),
+        DelayState::Invalid { .. } => (
             "Invalid",
             "the object is invalid, so no delays are applied on the node",
         ),
@@ -136,7 +146,9 @@ pub(super) fn status(
     let is_held = if reason == "Held" { "True" } else { "False" };
     let applied = condition("Applied", is_held, reason, why.to_owned());
     let accepted = match &state {
-        DelayState::Invalid(error) => condition("Accepted", "False", "Invalid", error.to_string()),
+        DelayState::Invalid { fault, .. } => {
+            condition("Accepted", "False", "Invalid", fault.to_string())
+        }
         _ => condition("Accepted", "True", "Valid", String::new()),
     };
     let is_valid = accepted.status == "True";

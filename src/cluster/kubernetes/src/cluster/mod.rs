@@ -2,6 +2,8 @@
 //! and the `scheduler` extender.
 
 mod agent_endpoints;
+mod blocking_client;
+mod cron_job;
 mod delay_cleanup;
 mod delay_session;
 mod delay_status;
@@ -12,6 +14,7 @@ mod http_server;
 #[cfg(test)]
 mod interruption_tests;
 mod label_error_events;
+mod last_valid;
 mod measurement_status;
 pub mod measuring_agent;
 mod node_delays_reconciler;
@@ -19,6 +22,7 @@ mod node_resource_watch;
 mod pods;
 mod proxy_supervisor;
 mod refresh;
+mod requested_measurement;
 mod rescheduler;
 mod status_conditions;
 mod timeout_client;
@@ -72,6 +76,12 @@ enum ClusterCommand {
     Remote(RemoteCommand),
     /// Choose which nodes measure each other, and publish the delay matrix as a `ConfigMap`
     Refresh(RefreshArgs),
+    /// Give the nodes the matrix of the manifest set `cronjob`, once
+    RefreshJob(cron_job::RefreshJobArgs),
+    /// Append one measurement of the nodes' delays to a recording
+    RecordJob(cron_job::RecordJobArgs),
+    /// Do nothing until the pod is deleted, so that its volume can be read
+    Idle,
     /// Uninstall the `node-labels` add-on, and remove its labels from the nodes
     RemoveLabels,
     /// Balance this node's requests between the pods of services
@@ -115,7 +125,7 @@ pub fn command() -> ExitCode {
         return longhaul_external_policies::workload::main();
     }
     let Cli { command, health } = Cli::parse();
-    finish(|_| {
+    finish(|out| {
         // This subcommand does not need a cluster connection.
         if let ClusterCommand::Remote(command) = &command {
             return remote::run(
@@ -138,12 +148,16 @@ pub fn command() -> ExitCode {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
-        runtime.block_on(async {
+        let report = runtime.block_on(async {
             // PID 1 of a container has no default signal handlers.
             let shutdown = signalled()?;
-            // This agent has no access to the API server.
+            // These have no access to the API server.
             if matches!(command, ClusterCommand::Traffic) {
-                return until(shutdown, traffic_agent::run()).await;
+                return until(shutdown, traffic_agent::run()).await.map(|()| None);
+            }
+            if matches!(command, ClusterCommand::Idle) {
+                shutdown.await;
+                return Ok(None);
             }
             // The delay agent must see that the server is busy, and the rescheduler must see that a
             // disruption budget refuses an eviction.
@@ -154,10 +168,23 @@ pub fn command() -> ExitCode {
                 ThrottlingPolicy::Retry
             };
             let client = client(throttling).await?;
-            Box::pin(work(command, client, health, shutdown)).await
-        })?;
+            match command {
+                ClusterCommand::RefreshJob(args) => {
+                    unless_stopped(shutdown, cron_job::refresh(client, args)).await
+                }
+                ClusterCommand::RecordJob(args) => {
+                    unless_stopped(shutdown, cron_job::record(client, args)).await
+                }
+                command => Box::pin(work(command, client, health, shutdown))
+                    .await
+                    .map(|()| None),
+            }
+        });
         // Do not wait for a measurement that is still running.
         runtime.shutdown_timeout(Duration::ZERO);
+        if let Some(report) = report? {
+            return cron_job::print(&report, out);
+        }
         if delays_packets {
             // CLI commands may have sessions in this container, which is about to be killed.
             delay_cleanup::sweep_node();
@@ -209,7 +236,12 @@ async fn work(
             until(shutdown, extender_server::run(client, args, health)).await
         }
         ClusterCommand::Rescheduler(args) => rescheduler::run(client, args, health, shutdown).await,
-        ClusterCommand::Remote(_) | ClusterCommand::AwaitDelays | ClusterCommand::Traffic => Ok(()),
+        ClusterCommand::Remote(_)
+        | ClusterCommand::AwaitDelays
+        | ClusterCommand::Traffic
+        | ClusterCommand::Idle
+        | ClusterCommand::RefreshJob(_)
+        | ClusterCommand::RecordJob(_) => Ok(()),
     }
 }
 
@@ -221,5 +253,16 @@ async fn until(
     tokio::select! {
         ended = work => ended,
         () = shutdown => Ok(()),
+    }
+}
+
+/// Runs a `job`, which fails if `shutdown` completes first.
+async fn unless_stopped<T>(
+    shutdown: impl Future<Output = ()>,
+    job: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<Option<T>> {
+    tokio::select! {
+        ended = job => ended.map(Some),
+        () = shutdown => anyhow::bail!("this run was stopped, as when the next one is due"),
     }
 }

@@ -10,7 +10,7 @@ use longhaul_agent::protocol::ReplayResumption;
 use longhaul_network::intended::Expiry;
 use longhaul_shaping::Row;
 use longhaul_shaping::RowPath;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::delay_cleanup::sweep_node;
@@ -18,7 +18,9 @@ use super::delay_session::DelaySession;
 use super::delay_status::{
     DelayInterruptions, DelayState, renewed, status, stopped_at, update_pause,
 };
+use super::last_valid::{InForce, LastValid};
 use super::node_resource_watch::{follow, objects};
+use super::requested_measurement;
 use super::status_conditions::rfc3339;
 use super::timeout_client::{ConflictPolicy, ThrottlingPolicy, client, is_answer, patch_status};
 use crate::connectivity_monitor::ConnectivityMonitor;
@@ -55,7 +57,9 @@ pub(super) async fn run(
     let api = objects::<NodeDelays>(client);
     let (sender, object) = watch::channel(None);
     let mut reconciler = NodeDelaysReconciler::new(api.clone(), node, sender.clone());
+    let measurements = requested_measurement::serve(api.clone(), node, object.clone());
     tokio::select! {
+        ended = measurements => ended?,
         () = follow(api, node.to_owned(), sender) => anyhow::bail!("the watch on the NodeDelays object `{node}` ended unexpectedly"),
         ended = reconciler.run(object) => ended?,
         () = shutdown => {}
@@ -83,6 +87,8 @@ struct DesiredState {
     /// UID and generation of the object.
     version: (Option<String>, i64),
     spec: Result<NodeDelaysSpec, SpecError>,
+    /// The fault of the object, if `spec` is its last valid one.
+    fault: Option<SpecError>,
     replay: Option<ReplayResumption>,
     status: NodeDelaysStatus,
     update_pause: Duration,
@@ -96,15 +102,19 @@ struct DelayContent {
 }
 
 impl DesiredState {
-    fn from_object(object: &DynamicObject) -> Self {
+    fn from_object(object: &DynamicObject, last_valid: &mut LastValid) -> Self {
         let status = object.data.get("status").cloned();
-        let spec =
-            resolved_spec(&json!(object)).and_then(|spec| parse_spec::<NodeDelaysSpec>(&spec));
+        let read = |object: &Value| {
+            let spec = parse_spec::<NodeDelaysSpec>(&resolved_spec(object)?)?;
+            spec.task(SystemTime::now()).map(|_| spec)
+        };
+        let whole = json!(object);
+        let InForce { spec, fault } = last_valid.in_force(&whole, read(&whole), |it| read(it).ok());
         Self {
             version: version(object),
-            // `task` reports an invalid timeline.
             replay: spec.as_ref().ok().and_then(|spec| spec.replay().ok()?),
             spec,
+            fault,
             update_pause: update_pause(object.data["spec"].to_string().len()),
             status: status
                 .and_then(|status| longhaul_core::json::from_value(status).ok())
@@ -171,6 +181,7 @@ struct NodeDelaysReconciler<'a> {
     /// does.
     object: watch::Sender<Option<DynamicObject>>,
     session: DelaySession,
+    last_valid: LastValid,
     start: Instant,
     connectivity: ConnectivityMonitor,
     /// True if the API server responded to the last poll.
@@ -208,6 +219,7 @@ impl<'a> NodeDelaysReconciler<'a> {
                     token: NODE_DELAYS_TOKEN.to_owned(),
                 },
             ),
+            last_valid: LastValid::default(),
             start: Instant::now(),
             connectivity: ConnectivityMonitor::new(Duration::ZERO),
             is_answering: false,
@@ -229,7 +241,7 @@ impl<'a> NodeDelaysReconciler<'a> {
             let desired = object
                 .borrow_and_update()
                 .as_ref()
-                .map(DesiredState::from_object);
+                .map(|object| DesiredState::from_object(object, &mut self.last_valid));
             let Some(desired) = desired else {
                 self.session.release();
                 self.applied = None;
@@ -251,15 +263,18 @@ impl<'a> NodeDelaysReconciler<'a> {
     /// successor agent to do so.
     async fn stop(mut self) {
         let was_delaying = self.session.release();
-        let desired = self.object.borrow().as_ref().map(DesiredState::from_object);
+        let read = |object| DesiredState::from_object(object, &mut self.last_valid);
+        let object = self.object.borrow().clone();
+        let desired = object.as_ref().map(read);
         if let Some(desired) = desired.filter(|_| was_delaying) {
-            let status = status(
+            let mut status = status(
                 DelayState::Stopped,
                 &self.interruptions,
                 desired.version.1,
                 SystemTime::now(),
                 &desired.status,
             );
+            status.last_valid = desired.status.last_valid;
             self.write(&status).await;
         }
     }
@@ -315,10 +330,21 @@ impl<'a> NodeDelaysReconciler<'a> {
 
     fn status(&mut self, state: DelayState, desired: &DesiredState) -> NodeDelaysStatus {
         let now = SystemTime::now();
+        let state = match &desired.fault {
+            Some(fault) => DelayState::Invalid {
+                fault: fault.clone(),
+                keeps_earlier: matches!(state, DelayState::Held(..)),
+            },
+            None => state,
+        };
         let is_held = matches!(state, DelayState::Held(..));
         let generation = desired.version.1;
         let mut status = status(state, &self.interruptions, generation, now, &desired.status);
         if !is_held {
+            status.last_valid = desired
+                .fault
+                .as_ref()
+                .and_then(|_| self.last_valid.to_stored());
             self.applied = None;
             return status;
         }
@@ -344,7 +370,10 @@ impl<'a> NodeDelaysReconciler<'a> {
                 self.session.release();
                 self.interrupted_since = None;
                 return match other {
-                    Err(error) => DelayState::Invalid(error),
+                    Err(fault) => DelayState::Invalid {
+                        fault,
+                        keeps_earlier: false,
+                    },
                     Ok(ValidatedSpec::Suspended) => DelayState::Suspended,
                     Ok(_) => DelayState::Expired,
                 };

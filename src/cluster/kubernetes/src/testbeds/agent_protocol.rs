@@ -7,6 +7,7 @@
 use crate::TESTBED;
 use crate::kubectl::{Kubectl, is_running, node_name};
 use longhaul_agent::peer_version::PROTOCOL;
+use longhaul_rescheduler::cluster::Pod;
 use longhaul_testbed::port::{CleanupOutcome, CleanupReport, ConnectedTestbed, OperationReport};
 use longhaul_testbed::{ErrorKind, TestbedError};
 
@@ -19,8 +20,17 @@ pub(super) fn check(
     set: &str,
     is_used: impl Fn(&str) -> bool,
 ) -> Result<(), TestbedError> {
+    check_pods(&kubectl.pods_of_set(set)?, set, is_used)
+}
+
+/// Like [`check`], for the `agents` of the set.
+pub(super) fn check_pods(
+    agents: &[Pod],
+    set: &str,
+    is_used: impl Fn(&str) -> bool,
+) -> Result<(), TestbedError> {
     let own = PROTOCOL.to_string();
-    let incompatible = kubectl.pods_of_set(set)?.into_iter().find(|agent| {
+    let incompatible = agents.iter().find(|agent| {
         is_running(agent)
             && is_used(node_name(agent))
             && agent.metadata.label(PROTOCOL_LABEL) != Some(&own)
@@ -33,7 +43,7 @@ pub(super) fn check(
         "the agent on `{}` speaks another protocol than this longhaul; apply the manifests of this \
          version, then delete the agents' pods: kubectl --namespace {} delete pods --selector \
          app.kubernetes.io/name={set}",
-        node_name(&agent),
+        node_name(agent),
         agent.metadata.namespace
     );
     Err(TestbedError::new(ErrorKind::Unsupported, message))

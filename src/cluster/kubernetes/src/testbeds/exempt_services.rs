@@ -1,7 +1,9 @@
 //! Essential node services, whose traffic is exempt from impairments by default.
 
-use crate::kubectl::Kubectl;
-use longhaul_shaping::ProtocolPorts;
+use crate::kubectl::TestbedNode;
+use longhaul_rescheduler::api::{ApiClient, find, kind};
+use longhaul_rescheduler::cluster::Endpoints;
+use longhaul_shaping::{PacketSelector, ProtocolPorts};
 
 /// Services that keep the nodes manageable: kubelet, etcd, DNS, SSH and BGP.
 const VITAL: [&str; 6] = [
@@ -15,8 +17,12 @@ const VITAL: [&str; 6] = [
 
 /// Returns the services that are never impaired, including the API server. Assumes its usual ports
 /// if they cannot be looked up.
-pub(super) fn vital(kubectl: &Kubectl) -> Vec<ProtocolPorts> {
-    let ports = kubectl.server_ports().unwrap_or_else(|_| vec![443, 6443]);
+pub(super) fn vital(api: &dyn ApiClient) -> Vec<ProtocolPorts> {
+    let server = kind("", "v1", "endpoints").named(Some("default"), "kubernetes");
+    let ports = match find::<Endpoints>(api, server) {
+        Ok(Some(endpoints)) => endpoints.ports().collect(),
+        Ok(None) | Err(_) => vec![443, 6443],
+    };
     let mut ports: Vec<ProtocolPorts> = ports
         .into_iter()
         .map(|port| format!("tcp:{port}"))
@@ -25,6 +31,24 @@ pub(super) fn vital(kubectl: &Kubectl) -> Vec<ProtocolPorts> {
         .collect();
     ports.dedup();
     ports
+}
+
+/// Returns the packets to these `services` at the own addresses of each node. The same ports of
+/// pods are not among them.
+pub(super) fn selectors(
+    nodes: &[TestbedNode],
+    services: &[ProtocolPorts],
+) -> Vec<Vec<PacketSelector>> {
+    let of_node = |node: &TestbedNode| {
+        let selectors = node.addresses.iter().flat_map(|&address| {
+            let prefix = address.into();
+            services
+                .iter()
+                .map(move |&service| PacketSelector { prefix, service })
+        });
+        selectors.collect()
+    };
+    nodes.iter().map(of_node).collect()
 }
 
 #[cfg(test)]

@@ -10,15 +10,19 @@ mod node_delays_store;
 mod node_map;
 mod node_testbed;
 mod node_timeline_store;
+#[cfg(feature = "cluster")]
+pub(crate) mod periodic_refresh;
 mod pod_adapter;
 mod pod_cleanup;
 mod pod_delays_objects;
 mod pod_delays_store;
 mod pod_object_changes;
 mod pod_selection;
+mod pod_services;
 mod pod_testbed;
 mod target_ports;
 mod trial_nodes;
+mod without_testbed;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -30,6 +34,7 @@ pub use self::node_map::NodeMap;
 pub use self::node_testbed::NodeSelection;
 pub use self::pod_delays_store::PodDelaysStore;
 pub use self::pod_selection::PodSelection;
+pub use self::pod_testbed::has_delayed_pods;
 
 use crate::kubectl::KubectlError;
 use crate::{PodError, TESTBED};
@@ -79,6 +84,14 @@ fn identity(option: &'static str, noun: &'static str) -> TestbedIdentity {
         option,
         noun,
     }
+}
+
+fn no_agent() -> String {
+    format!(
+        "no delays applied: the node has no running agent; see: kubectl --namespace {} \
+         get pods --output wide",
+        crate::kubectl::TESTBED
+    )
 }
 
 fn pod_identity() -> TestbedIdentity {

@@ -8,6 +8,7 @@ use super::{AGENT_TIMEOUT, POLL_INTERVAL};
 use crate::delay_lifetime::set_end;
 use crate::kubectl::{Kubectl, KubectlError, RejectionReason, TestbedNode};
 use crate::node_delays::SELECTOR_ANNOTATION;
+use crate::row_assignment::ROW_ANNOTATION;
 use crate::spec_parsing::parse_spec;
 use crate::{
     DELAYS_KIND, DELAYS_PLURAL, GROUP, NodeDelaysSpec, UnvalidatedNodeDelays, VERSION, instant,
@@ -38,32 +39,11 @@ impl NodeDelaysClient<'_> {
         expiry: DelayExpiry,
     ) -> Value {
         let items = self.nodes.iter().zip(specs).map(|(node, spec)| {
-            let mut object = self.object(node, &spec);
+            let mut object = object(node, &spec, self.selector);
             set_end(&mut object, expiry);
             object
         });
         json!({ "apiVersion": "v1", "kind": "List", "items": items.collect::<Vec<_>>() })
-    }
-
-    /// Returns an object that is garbage-collected with its node.
-    pub(super) fn owned_object(&self, node: &TestbedNode, spec: &NodeDelaysSpec) -> Value {
-        let mut object = self.object(node, spec);
-        object["metadata"]["ownerReferences"] =
-            json!([{ "apiVersion": "v1", "kind": "Node", "name": node.name, "uid": node.uid }]);
-        object
-    }
-
-    fn object(&self, node: &TestbedNode, spec: &NodeDelaysSpec) -> Value {
-        let mut object = json!({
-            "apiVersion": format!("{GROUP}/{VERSION}"),
-            "kind": DELAYS_KIND,
-            "metadata": { "name": node.name },
-            "spec": spec,
-        });
-        if let Some(selector) = self.selector {
-            object["metadata"]["annotations"] = json!({ SELECTOR_ANNOTATION: selector });
-        }
-        object
     }
 
     /// Reads the objects of all nodes as they are stored.
@@ -105,7 +85,7 @@ impl NodeDelaysClient<'_> {
     ) -> Result<OperationReport, TestbedError> {
         let mut wanted = Vec::new();
         for (node, spec) in self.nodes.iter().zip(specs) {
-            let mut object = self.owned_object(node, &spec);
+            let mut object = owned_object(node, &spec, self.selector);
             set_end(&mut object, DelayExpiry::Until(until));
             wanted.push(object);
         }
@@ -182,6 +162,34 @@ impl NodeDelaysClient<'_> {
     }
 }
 
+/// Returns an object that is garbage-collected with its node.
+pub(super) fn owned_object(
+    node: &TestbedNode,
+    spec: &NodeDelaysSpec,
+    selector: Option<&str>,
+) -> Value {
+    let mut object = object(node, spec, selector);
+    object["metadata"]["ownerReferences"] =
+        json!([{ "apiVersion": "v1", "kind": "Node", "name": node.name, "uid": node.uid }]);
+    object
+}
+
+fn object(node: &TestbedNode, spec: &NodeDelaysSpec, selector: Option<&str>) -> Value {
+    let mut object = json!({
+        "apiVersion": format!("{GROUP}/{VERSION}"),
+        "kind": DELAYS_KIND,
+        "metadata": { "name": node.name },
+        "spec": spec,
+    });
+    if let Some(selector) = selector {
+        object["metadata"]["annotations"][SELECTOR_ANNOTATION] = json!(selector);
+    }
+    if let Some(row) = &node.row {
+        object["metadata"]["annotations"][ROW_ANNOTATION] = json!(row);
+    }
+    object
+}
+
 /// Returns the backend choice that keeps a node on its current backend.
 pub(super) const fn backend_choice(backend: Option<Backend>) -> BackendChoice {
     match backend {
@@ -218,8 +226,9 @@ pub(super) fn receiver(nodes: &[Node], path: &RowPath) -> Option<String> {
 /// Returns `true` if `known` equals `wanted`, except that it may expire early by up to 1 % of the
 /// remaining time.
 fn is_equivalent(known: &Value, wanted: &Value, now: SystemTime) -> bool {
-    let [known_selector, wanted_selector] =
-        [known, wanted].map(|object| &object["metadata"]["annotations"][SELECTOR_ANNOTATION]);
+    let has_same_annotations = [SELECTOR_ANNOTATION, ROW_ANNOTATION]
+        .iter()
+        .all(|key| known["metadata"]["annotations"][key] == wanted["metadata"]["annotations"][key]);
     let [Ok(mut known), Ok(mut wanted)] =
         [known, wanted].map(|object| parse_spec::<NodeDelaysSpec>(&object["spec"]))
     else {
@@ -233,13 +242,11 @@ fn is_equivalent(known: &Value, wanted: &Value, now: SystemTime) -> bool {
 
     let remaining = wanted_end.duration_since(now).unwrap_or_default();
     let early = wanted_end.duration_since(known_end);
-    early.is_ok_and(|early| early <= remaining / 100)
-        && known == wanted
-        && known_selector == wanted_selector
+    early.is_ok_and(|early| early <= remaining / 100) && known == wanted && has_same_annotations
 }
 
 /// Returns `true` if the status refers to the current generation of the spec.
-fn is_status_current(object: &UnvalidatedNodeDelays) -> bool {
+pub(super) fn is_status_current(object: &UnvalidatedNodeDelays) -> bool {
     let status = object.status.as_ref();
     status.is_some_and(|status| Some(status.observed_generation) == object.metadata.generation)
 }
@@ -265,8 +272,16 @@ fn timed_out(nodes: &str) -> String {
 
 /// Returns the reason why an agent has not applied the latest spec of its object.
 pub(super) fn refusal(object: &UnvalidatedNodeDelays) -> Option<String> {
+    let name = &object.metadata.name;
+    if object.spec.as_ref().is_ok_and(|spec| spec.suspend) {
+        return Some(format!(
+            "its object is suspended; to resume it: kubectl patch {DELAYS_PLURAL} {name} \
+             --type=merge --patch '{}'",
+            json!({"spec": {"suspend": false}})
+        ));
+    }
     if !is_status_current(object) {
-        return Some(timed_out(&object.metadata.name));
+        return Some(timed_out(name));
     }
     failure(object, "Accepted").or_else(|| failure(object, "Applied"))
 }

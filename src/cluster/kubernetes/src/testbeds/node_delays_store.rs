@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::delay_objects::{DelayObjects, name_of, write_all};
 use super::node_delays_client::receiver;
 use crate::delay_lifetime::set_end;
+use crate::row_assignment::ROW_ANNOTATION;
 use crate::{NodeDelaysSpec, UnvalidatedNodeDelays, ValidatedSpec};
 use longhaul_agent::intent::NodeIntent;
 use longhaul_agent::protocol::{NodeStatus, ReplayPhase, ReplayProgress};
@@ -28,6 +29,8 @@ pub struct NodeDelaysStore<'a> {
     /// The object of each node as it was last read or written. One that does not exist yet has
     /// neither a generation nor a spec.
     objects: Vec<Value>,
+    /// The row of each node, for a refresh.
+    rows: Vec<Value>,
 }
 
 impl<'a> NodeDelaysStore<'a> {
@@ -36,11 +39,25 @@ impl<'a> NodeDelaysStore<'a> {
         Self {
             api,
             nodes,
+            rows: (templates.iter())
+                .map(|object| object["metadata"]["annotations"][ROW_ANNOTATION].clone())
+                .collect(),
             objects: templates,
         }
     }
 
-    /// Returns the object of `node` with this intent. A new `end` replaces its whole spec.
+    /// Returns `true` if a person has suspended the object of `node`. A new one follows the others.
+    fn is_suspended(&self, node: NodeIndex) -> bool {
+        let exists = |object: &&Value| !object["metadata"]["generation"].is_null();
+        let is_suspended = |object: &Value| object["spec"]["suspend"] == true;
+        if exists(&&self.objects[node]) {
+            return is_suspended(&self.objects[node]);
+        }
+        let mut others = self.objects.iter().filter(exists).peekable();
+        others.peek().is_some() && others.all(is_suspended)
+    }
+
+    /// Returns the object of `node` with this intent. A new `end` replaces all but `suspend`.
     fn with_intent(
         &self,
         node: NodeIndex,
@@ -52,8 +69,14 @@ impl<'a> NodeDelaysStore<'a> {
         if let Some(end) = end {
             object["spec"] = json!(NodeDelaysSpec {
                 backend,
+                suspend: self.is_suspended(node),
                 ..spec_for(intent)
             });
+            if !self.rows[node].is_null() {
+                object["metadata"]["annotations"][ROW_ANNOTATION] = self.rows[node].clone();
+            } else if let Some(Value::Object(all)) = object.pointer_mut("/metadata/annotations") {
+                all.remove(ROW_ANNOTATION);
+            }
             set_end(&mut object, DelayExpiry::Until(end));
         } else if intent.follows_timeline {
             object["spec"]["timeline"]["rules"] = json!(intent.node_rules());
@@ -134,11 +157,13 @@ impl RuleStore for NodeDelaysStore<'_> {
 }
 
 /// Returns what an agent that has applied `object` would report, unless it asks for no delays.
+/// A suspended one keeps its rules.
 fn status_of(object: &Value, now: SystemTime) -> Option<NodeStatus> {
-    let spec = UnvalidatedNodeDelays::read(object.clone())
+    let mut spec = UnvalidatedNodeDelays::read(object.clone())
         .ok()?
         .spec
         .ok()?;
+    spec.suspend = false;
     let ValidatedSpec::Delay(intent, choice, _) = spec.task(now).ok()? else {
         return None;
     };

@@ -5,22 +5,26 @@ mod node_lookup;
 mod object_changes;
 mod selection;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
 use self::adapter::NodeTestbedAdapter;
 use super::node_delays_client::NodeDelaysClient;
+use super::node_map::{in_map_order, object_selector};
 use super::{NodeMap, agent_protocol, host, identity, inventory, pod_cleanup};
-use crate::kubectl::{Kubectl, KubectlError, TESTBED, TestbedNode, node_name};
+use crate::DELAYS_KIND;
+use crate::kubectl::{
+    Kubectl, KubectlError, RejectionReason, TESTBED, TestbedNode, default_if, node_name,
+};
 use crate::node_delays::repels_agents;
-use crate::{DELAYS_KIND, PodNetworks};
-use longhaul_agent_client::inventory::{Host, Inventory};
+use crate::pod_networks::complete_networks;
+use crate::row_assignment::{RowAssignment, RowRequest, Rows};
+use longhaul_agent::host_protocol::ROUTED_INTERFACES;
+use longhaul_agent_client::inventory::{Host, InterfaceChoice, Inventory};
 use longhaul_agent_client::{RemoteShell, connect_target, sweep_hosts};
 use longhaul_core::topology::NodeName;
 use longhaul_rescheduler::cluster::Node;
-use longhaul_testbed::port::{
-    CleanupReport, ConnectPurpose, ConnectedTestbed, is_positional, mismatch,
-};
+use longhaul_testbed::port::{CleanupReport, ConnectPurpose, ConnectedTestbed};
 use longhaul_testbed::{ErrorKind, TestbedError};
 
 /// Criteria that select the cluster nodes to use as a testbed.
@@ -37,6 +41,8 @@ pub struct NodeSelection {
     pub nodes_only: bool,
     /// Nodes that match, but that the delays do not cover.
     pub left_out: BTreeSet<String>,
+    /// The nodes' rows, once a file has been matched to them by order.
+    pub rows: BTreeMap<String, NodeName>,
 }
 
 impl NodeSelection {
@@ -63,48 +69,32 @@ impl NodeSelection {
     fn objects_of<'a>(&'a self, nodes: &'a [TestbedNode]) -> NodeDelaysClient<'a> {
         NodeDelaysClient {
             kubectl: &self.kubectl,
-            selector: match self.map {
-                Some(NodeMap::Pairs(_)) => None,
-                _ => Some(self.selector.as_deref().unwrap_or_default()),
-            },
+            selector: object_selector(self.map.as_ref(), self.selector.as_deref()),
             nodes,
         }
     }
 
-    /// Returns the nodes without delays, if a file with the nodes `in_file` covers exactly the
-    /// others. It does so by their names, or else by their order if they have delays already.
-    fn new_nodes(
+    /// Decides which of the rows `in_file` the `nodes` get.
+    fn assign_rows(
         &self,
         in_file: &[NodeName],
+        nodes: &[TestbedNode],
         purpose: ConnectPurpose,
-    ) -> Result<BTreeSet<String>, TestbedError> {
-        let nodes = self.members(purpose)?;
-        let allows_spares = purpose == ConnectPurpose::Refresh;
-        if nodes.len() <= in_file.len() && !allows_spares
-            || matches!(self.map, Some(NodeMap::Pairs(_)))
-        {
-            return Ok(BTreeSet::new());
+    ) -> Result<RowAssignment, TestbedError> {
+        let request = RowRequest {
+            in_file,
+            map: self.map.as_ref(),
+            nodes: nodes.iter().map(|node| node.name.as_str()).collect(),
+            is_refresh: purpose == ConnectPurpose::Refresh,
+        };
+        if !request.needs_objects() {
+            return Ok(RowAssignment::default());
         }
-
-        let now = SystemTime::now();
-        let mut objects = self.objects_of(&nodes).declared()?;
-        objects.retain(|object| object.is_active(now));
-        let delayed: BTreeSet<String> = objects
-            .into_iter()
-            .map(|object| object.metadata.name)
-            .collect();
-        let all: BTreeSet<String> = nodes.into_iter().map(|node| node.name).collect();
-        let named: BTreeSet<String> = in_file.iter().map(ToString::to_string).collect();
-
-        let names_nodes = named.is_subset(&all) || allows_spares && !delayed.is_empty();
-        let is_by_order = self.map.is_some() || is_positional(in_file);
-        Ok(if is_by_order && delayed.len() == in_file.len() {
-            &all - &delayed
-        } else if self.map.is_none() && names_nodes && delayed.is_subset(&named) {
-            &all - &named
-        } else {
-            BTreeSet::new()
-        })
+        let objects = default_if(
+            RejectionReason::UnknownKind,
+            self.objects_of(nodes).stored(),
+        )?;
+        Ok(request.assign(&objects, Rows::new(), SystemTime::now()))
     }
 
     /// Looks up the selected nodes that have a running agent. A refresh also needs the others.
@@ -120,29 +110,11 @@ impl NodeSelection {
 
     /// Looks up the nodes to connect to, in the order of `--map`.
     fn nodes(&self, purpose: ConnectPurpose) -> Result<Vec<TestbedNode>, TestbedError> {
-        let mut nodes = self.members(purpose)?;
-        if let Some(NodeMap::Pairs(pairs)) = &self.map {
-            nodes = pairs
-                .iter()
-                .map(|(_, wanted)| {
-                    let node = nodes.iter().find(|node| node.name == wanted.as_str());
-                    node.cloned().ok_or_else(|| {
-                        mismatch(format!("--map: the testbed has no node `{wanted}`"))
-                    })
-                })
-                .collect::<Result<_, _>>()?;
-        }
-        if let [only] = nodes.as_slice()
-            && purpose.replaces_network()
-        {
-            let message = format!(
-                "delays need at least two nodes, but only `{}` is selected; select more",
-                only.name
-            );
-            return Err(TestbedError::new(ErrorKind::NoNodes, message));
-        }
-        if self.nodes_only {
-            for node in &mut nodes {
+        let members = self.members(purpose)?;
+        let mut nodes = in_map_order(members, self.map.as_ref(), purpose.replaces_network())?;
+        for node in &mut nodes {
+            node.row = self.rows.get(&node.name).cloned();
+            if self.nodes_only {
                 node.pod_networks.clear();
             }
         }
@@ -154,16 +126,7 @@ impl NodeSelection {
         if self.nodes_only {
             return Ok(None);
         }
-        match self.kubectl.complete_networks(nodes)? {
-            PodNetworks {
-                stray: Some(stray),
-                caveat: Some(caveat),
-            } => Err(mismatch(format!("{caveat}: {stray}"))),
-            PodNetworks {
-                stray: Some(stray), ..
-            } => Err(mismatch(stray)),
-            PodNetworks { caveat, .. } => Ok(caveat),
-        }
+        complete_networks(&self.kubectl, nodes)
     }
 
     /// Returns the selected nodes that are not `connected`, each with `true` if that is expected.
@@ -194,22 +157,12 @@ impl NodeSelection {
     }
 
     /// Returns the selected nodes that should have a running agent beside those that are `running`.
-    /// They have no pod, so their sessions fail, but their peers and their objects get the delays.
     fn without_agents(&self, running: &[TestbedNode]) -> Result<Vec<TestbedNode>, TestbedError> {
         let expected = self.unconnected(running)?.into_iter();
         let nodes = expected.filter(|(_, is_left_out)| !is_left_out);
-        let nodes = nodes.map(|(node, _)| TestbedNode {
-            name: node.metadata.name.clone(),
-            uid: node.metadata.uid.clone(),
-            pod: String::new(),
-            addresses: node.internal_addresses().collect(),
-            pod_networks: node
-                .pod_networks()
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
-        });
-        Ok(nodes.collect())
+        Ok(nodes
+            .map(|(node, _)| TestbedNode::without_agent(&node))
+            .collect())
     }
 
     fn connect_nodes(&self, nodes: Vec<TestbedNode>) -> Result<ConnectedTestbed, TestbedError> {
@@ -295,11 +248,9 @@ impl NodeSelection {
 
 fn hosts(nodes: &[TestbedNode]) -> Result<Inventory, TestbedError> {
     let hosts = nodes.iter().map(|node| {
-        let networks = node.pod_networks.iter().map(|network| network.parse());
         Ok(Host {
-            networks: networks
-                .collect::<Result<_, _>>()
-                .map_err(|error| format!("invalid pod network on node {}: {error}", node.name))?,
+            interface: InterfaceChoice::Named(ROUTED_INTERFACES.to_owned()),
+            networks: node.networks()?,
             ..host(&node.name, &node.pod, node.addresses.clone())?
         })
     });

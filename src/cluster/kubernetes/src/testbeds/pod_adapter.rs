@@ -6,8 +6,10 @@ use super::background_lookup::BackgroundLookup;
 use super::pod_selection::{OverlappingPodDelays, PodSelection, region, undelayable};
 use super::target_ports::with_target_ports;
 use super::{NewNodeTracker, UndelayedNode};
+use crate::cluster_ip_delays::{ClusterIpService, path_of};
 use crate::pod_delays_validation::ValidatedPodDelays;
 use crate::pod_discovery::SelectedPods;
+use crate::service_entrances::ServicePaths;
 use crate::service_ports::map_cluster_ips;
 use crate::{PodError, RegionPod, cluster_ip_delays};
 use longhaul_agent::protocol::ReplayRequest;
@@ -19,11 +21,11 @@ use longhaul_network::intended::{
 };
 use longhaul_shaping::Row;
 use longhaul_testbed::port::{
-    AdapterStatus, ClaimKind, ConnectPurpose, DelayHolder, MonitorEvent, NamesInFiles, NodeTracker,
+    AdapterStatus, ClaimKind, ConnectPurpose, DelayHolder, MonitorEvent, NodeTracker,
     ReplayStorage, RuleEditOutcome, TestbedAdapter, TestbedFacts, TestbedIdentity, agent_rules,
     in_order, mismatch, refuse_node_settings, regions_of, wait_for_hold,
 };
-use longhaul_testbed::transaction::{AgentStore, RuleEdit, commit};
+use longhaul_testbed::transaction::{AgentStore, BaseChange, RuleEdit, commit};
 use longhaul_testbed::{ErrorKind, Testbed, TestbedError};
 use std::cell::RefCell;
 use std::time::{Duration, Instant, SystemTime};
@@ -40,8 +42,8 @@ pub(super) struct PodTestbedAdapter {
     lookup: BackgroundLookup<SelectedPods>,
     names: Vec<NodeName>,
     obstacles: Vec<(String, PodError)>,
-    /// Warnings about Services, collected when a region table was last mapped onto the pods.
-    caveats: RefCell<Option<Vec<Message>>>,
+    /// The Services whose cluster IPs miss the table that was last mapped onto the pods.
+    missed: RefCell<Option<Vec<String>>>,
     new_nodes: NewNodeTracker,
     next_rule_check: Instant,
     /// The rules for which the cluster IPs were last rerouted.
@@ -65,7 +67,7 @@ impl PodTestbedAdapter {
             lookup: BackgroundLookup::new(),
             pods: selected.pods.into_iter().map(|(pod, _)| pod).collect(),
             obstacles: selected.obstacles,
-            caveats: RefCell::default(),
+            missed: RefCell::default(),
             new_nodes: NewNodeTracker::default(),
             next_rule_check: Instant::now(),
             rerouted_rules: Rules::default(),
@@ -84,12 +86,9 @@ impl PodTestbedAdapter {
 
     fn with_services(&self, intended: IntendedNetwork) -> Result<IntendedNetwork, TestbedError> {
         let mut network = intended.to_network();
-        self.caveats.replace(Some(match self.selection.frontends() {
-            Ok(services) => cluster_ip_delays::route(&mut network, &self.pods, &services),
-            Err(error) => vec![Message::warning(format!(
-                "requests to cluster IPs are not delayed, only their replies: {error}"
-            ))],
-        }));
+        let missed =
+            cluster_ip_delays::route(&mut network, &self.pods, &self.selection.frontends()?);
+        self.missed.replace(Some(missed));
         intended.with_network(network).map_err(mismatch)
     }
 
@@ -109,10 +108,12 @@ impl PodTestbedAdapter {
         };
         let (change, notes) = with_target_ports(change, &mappings, &[]);
         let mappings = mappings.unwrap_or_default();
+        let (pods, services) = (&self.pods, self.selection.frontends()?);
 
         let edit = RuleEdit {
             finalizer: Some(&|nodes, rows| {
                 cluster_ip_delays::reroute(nodes, rows);
+                add_entrances(pods, &services, nodes, rows);
                 for row in rows {
                     map_cluster_ips(row, &mappings);
                 }
@@ -174,6 +175,28 @@ impl PodTestbedAdapter {
     }
 }
 
+/// Adds the paths to the node ports and external addresses of `services` to the `rows` of `pods`.
+fn add_entrances(
+    pods: &[RegionPod],
+    services: &[ClusterIpService],
+    nodes: &[Node],
+    rows: &mut [Row],
+) {
+    let known = rows.to_vec();
+    let path = |from: usize, to: usize| path_of(&known[from], &nodes[to]);
+    let paths = ServicePaths::new(pods, services, &path);
+    for (client, row) in rows.iter_mut().enumerate() {
+        paths.add_entrances(client, row);
+    }
+}
+
+fn current_rows(testbed: &mut dyn Testbed) -> Result<Vec<Row>, TestbedError> {
+    let statuses = testbed.statuses()?.into_iter();
+    Ok(statuses
+        .map(|status| status.unwrap_or_default().row().clone())
+        .collect())
+}
+
 impl TestbedAdapter for PodTestbedAdapter {
     fn facts(&self) -> TestbedFacts {
         TestbedFacts {
@@ -182,7 +205,6 @@ impl TestbedAdapter for PodTestbedAdapter {
             delays_all_addresses: false,
             shared_links: None,
             tcp: None,
-            names_in_files: NamesInFiles::Own,
             advice_on_mismatch: None,
         }
     }
@@ -203,6 +225,33 @@ impl TestbedAdapter for PodTestbedAdapter {
             .map(|region| Some(table.within_or(region, self.selection.within)))
             .collect();
         self.with_services(table.with_within(within).spread(&homes).map_err(mismatch)?)
+    }
+
+    fn complete(&mut self, testbed: &mut dyn Testbed) -> Result<(), TestbedError> {
+        let services = self.selection.frontends()?;
+        let nodes = testbed.nodes().to_vec();
+        let applied = current_rows(testbed)?;
+        let mut rows = applied.clone();
+        add_entrances(&self.pods, &services, &nodes, &mut rows);
+        if rows != applied {
+            let identity = super::pod_identity();
+            let edit =
+                RuleEdit::for_base(&identity, self.scope(&nodes), BaseChange::Replace(&rows));
+            commit(&mut AgentStore::new(testbed), &edit)?;
+        }
+
+        let path = |from: usize, to: usize| path_of(&rows[from], &nodes[to]);
+        let paths = ServicePaths::new(&self.pods, &services, &path);
+        let mut missed = self.missed.borrow().clone().unwrap_or_default();
+        missed.extend(paths.missed());
+        if let Some(proof) = paths.proof(&Vec::from_iter(0..nodes.len())) {
+            let (client, agent) = (&self.pods[proof.client], &self.agents[proof.client]);
+            missed.extend(self.selection.disprove(&proof, client, agent)?);
+        }
+        if missed.is_empty() {
+            return Ok(());
+        }
+        Err(mismatch(missed.join("; ")))
     }
 
     fn regions(&self) -> Regions {
@@ -261,15 +310,15 @@ impl TestbedAdapter for PodTestbedAdapter {
     }
 
     fn notes(&self, _rows: &[Row]) -> Vec<Message> {
-        let Some(caveats) = self.caveats.borrow().clone() else {
+        if self.missed.borrow().is_none() {
             return Vec::new();
-        };
+        }
         let count = self.pods.len();
         let held = format!(
             "only the {count} pods that are running now get network delays; use `--for 2h` to \
              include pods that start later"
         );
-        [Message::result(held)].into_iter().chain(caveats).collect()
+        vec![Message::result(held)]
     }
 
     fn rules(&self, testbed: &mut dyn Testbed) -> Result<Rules, TestbedError> {
@@ -311,20 +360,15 @@ impl TestbedAdapter for PodTestbedAdapter {
                 )));
             }
         };
-        if change.cuts() && !change.selects_ports() {
-            let statuses = testbed.statuses()?.into_iter();
-            let rows: Vec<Row> = statuses
-                .map(|status| status.unwrap_or_default().row().clone())
-                .collect();
-            match self.selection.frontends() {
-                Ok(services) => {
-                    outcome.leaks =
-                        cluster_ip_delays::leaks(&self.pods, &services, &rows, &outcome.paths);
-                }
-                Err(error) => outcome.notes.push(format!(
-                    "cannot check whether cluster IPs bypass the partition: {error}"
-                )),
+        if !change.only_removes() {
+            let services = self.selection.frontends()?;
+            let rows = current_rows(testbed)?;
+            if change.cuts() && !change.selects_ports() {
+                let leaks = cluster_ip_delays::leaks(&self.pods, &services, &rows, &outcome.paths);
+                outcome.leaks.extend(leaks);
             }
+            let path = |from: usize, to: usize| path_of(&rows[from], &testbed.nodes()[to]);
+            (outcome.leaks).extend(ServicePaths::new(&self.pods, &services, &path).missed());
         }
         if change.cuts() {
             let obstacles = undelayable(&self.obstacles);

@@ -1,8 +1,8 @@
 //! Removes the delays of all pods of a cluster, regardless of which command or object applied them.
 
 use super::{AGENT_TIMEOUT, pod_delays_objects};
-use crate::PODS;
 use crate::kubectl::{Kubectl, RejectionReason, default_if, node_name};
+use crate::{PODS, cron_job};
 use longhaul_core::child::bounded_command::{self, StdinSource};
 use longhaul_core::sanitize::OneLine;
 use longhaul_rescheduler::api::ApiError;
@@ -11,23 +11,35 @@ use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::{CleanupOutcome, CleanupReport};
 use std::process::Command;
 
-/// Suspends the cluster's Reschedulers, so that they start no further moves, and then runs
-/// `report`.
+/// Describes what changes the cluster without a command: its `CronJob`, and the moves of pods.
+pub(super) fn activity(kubectl: &Kubectl) -> Vec<String> {
+    let mut lines = cron_job::activity(kubectl, &kubectl.command_line());
+    lines.extend(moves::client::activity(kubectl));
+    lines
+}
+
+/// Suspends the cluster's `CronJob` and its Reschedulers, so that they change nothing more, and
+/// then runs `clean_up`.
 pub(super) fn suspend_before(
     kubectl: &Kubectl,
     dry_run: bool,
     clean_up: impl FnOnce() -> Result<CleanupReport, TestbedError>,
 ) -> Result<CleanupReport, TestbedError> {
-    let suspended = moves::client::suspend(kubectl, &kubectl.command_line(), dry_run);
+    let mut suspended = CleanupReport::default();
+    cron_job::suspend(kubectl, &kubectl.command_line(), dry_run, &mut suspended);
+    let moves = moves::client::suspend(kubectl, &kubectl.command_line(), dry_run);
+    suspended.removed.extend(moves.undone);
+    suspended.remaining.extend(moves.remaining);
+
     let mut clean_up = match clean_up() {
         // The user must still learn what was suspended.
-        Err(error) if !suspended.undone.is_empty() => CleanupReport {
+        Err(error) if !suspended.removed.is_empty() => CleanupReport {
             remaining: vec![error.to_string()],
             ..CleanupReport::default()
         },
         result => result?,
     };
-    clean_up.removed.splice(..0, suspended.undone);
+    clean_up.removed.splice(..0, suspended.removed);
     clean_up.remaining.extend(suspended.remaining);
     Ok(clean_up)
 }
@@ -50,7 +62,7 @@ pub(super) fn sweep_pods(
         sweep_cluster(kubectl, report)?;
     } else {
         report.remaining = pod_delays_objects::describe_active(kubectl)?;
-        report.remaining.extend(moves::client::activity(kubectl));
+        report.remaining.extend(activity(kubectl));
     }
     Ok(())
 }

@@ -64,6 +64,20 @@ pub(super) fn describe_active(kubectl: &Kubectl) -> Result<Vec<String>, TestbedE
         .collect())
 }
 
+/// Describes the active objects anywhere in the cluster whose pods lack their delays.
+pub(super) fn failures(kubectl: &Kubectl) -> Result<Vec<String>, TestbedError> {
+    let mut failures = Vec::new();
+    for object in list_visible(kubectl)?.iter().filter(|it| it.is_active()) {
+        let no_agent = object
+            .condition("Applied")
+            .filter(|it| it.reason == "NoAgent");
+        let problem = object.problems().pop();
+        let problem = problem.or_else(|| Some(no_agent?.message.clone()));
+        failures.extend(problem.map(|why| format!("{object}: {why}")));
+    }
+    Ok(failures)
+}
+
 /// Normalizes a label selector into a sorted set of terms.
 pub(super) fn canonical(selector: &str) -> BTreeSet<String> {
     let mut depth = 0;
@@ -121,9 +135,22 @@ impl PodDelaysObject {
         ValidatedPodDelays::read(&self.json).map_or(true, |task| task.is_active(SystemTime::now()))
     }
 
-    /// Returns `true` if the object is active, and valid too.
+    /// Returns `true` if the object is valid and has not expired.
     pub(super) fn has_valid_delays(&self) -> bool {
-        ValidatedPodDelays::read(&self.json).is_ok_and(|task| task.is_active(SystemTime::now()))
+        ValidatedPodDelays::read(&self.json).is_ok_and(|task| !task.has_expired(SystemTime::now()))
+    }
+
+    pub(super) fn is_suspended(&self) -> bool {
+        self.json["spec"]["suspend"] == true
+    }
+
+    pub(super) fn resume_command(&self) -> String {
+        format!(
+            "kubectl --namespace {} patch {POD_DELAYS_PLURAL} {} --type=merge --patch '{}'",
+            self.namespace(),
+            self.name(),
+            serde_json::json!({"spec": {"suspend": false}})
+        )
     }
 
     /// Asks the API server for the UIDs of the pods that this object selects. Returns `None` if its
@@ -237,7 +264,9 @@ impl PodDelaysObject {
     /// Returns the distinct reasons why the object's delays are not in effect.
     pub(super) fn problems(&self) -> Vec<String> {
         if let Err(error) = ValidatedPodDelays::read(&self.json) {
-            return vec![format!("{self} is invalid, so it delays nothing: {error}")];
+            return vec![format!(
+                "{self} is invalid, so only an earlier spec can be in force: {error}"
+            )];
         }
         let mut problems = Vec::new();
         let mut seen = BTreeSet::new();

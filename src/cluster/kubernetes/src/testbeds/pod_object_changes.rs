@@ -90,7 +90,10 @@ impl PodSelection {
         self.check_namespaces()?;
         self.check_agents()?;
 
-        let (object, earlier) = self.place(wanted)?;
+        let (mut object, earlier) = self.place(wanted)?;
+        if earlier.as_ref().is_some_and(PodDelaysObject::is_suspended) {
+            object["spec"]["suspend"] = true.into();
+        }
         let task = validated(&object)?;
         let pods: Vec<RegionPod> = selected.pods.into_iter().map(|(pod, _)| pod).collect();
         let scope = task.scope(&pods);
@@ -131,11 +134,19 @@ impl PodSelection {
     }
 
     /// Waits for the agents, and returns the pods that lack the delays of `object`, each with the
-    /// reason. Fails if a command holds one of the pods.
+    /// reason. Fails if it is suspended, or if a command holds one of the pods.
     fn unserved_pods(
         &self,
         object: &PodDelaysObject,
     ) -> Result<Vec<(NodeName, String)>, TestbedError> {
+        if object.is_suspended() {
+            let why = format!(
+                "{object} is suspended; to resume it: {}",
+                object.resume_command()
+            );
+            return Err(TestbedError::new(ErrorKind::Held, why));
+        }
+
         let (object, selected) = self.poll_agents(object)?;
         let pods: Vec<&RegionPod> = selected.pods.iter().map(|(pod, _)| pod).collect();
         let pending = object.pending(&pods);
@@ -144,11 +155,17 @@ impl PodSelection {
             return Err(TestbedError::new(ErrorKind::Held, why));
         }
 
+        let mut missed = None;
+        if pending.is_empty() {
+            let task = validated(&object.json)?;
+            missed = self.missed_services(&task, selected.pods.clone())?.pop();
+        }
+
         let with_problem = pods.iter().filter_map(|pod| {
             let problem = if pending.contains(pod.node.as_str()) {
                 format!("the agent on {} does not answer", pod.node)
             } else {
-                object.problem_on(&pod.node)?
+                object.problem_on(&pod.node).or_else(|| missed.clone())?
             };
             Some((self.node_name(pod), problem))
         });

@@ -4,16 +4,19 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::Value;
 
+use super::delay_objects::{renew, write_one};
 use super::pod_adapter::PodTestbedAdapter;
 use super::pod_delays_objects::PodDelaysObject;
 use super::pod_selection::{PodSelection, undelayable};
 use super::target_ports::missed_services;
 use super::{agent_protocol, host, inventory, pod_identity};
+use crate::kubectl::Kubectl;
 use crate::pod_delays_validation::ValidatedPodDelays;
 use crate::pod_discovery::SelectedPods;
-use crate::{PODS, PodError, RegionPod, cluster_ip_delays};
+use crate::{POD_DELAYS_PLURAL, PODS, PodError};
 use longhaul_agent_client::inventory::{Host, Inventory};
 use longhaul_agent_client::{RemoteShell, connect_target, sweep_hosts};
+use longhaul_core::log::OrLog;
 use longhaul_core::message::{Message, results};
 use longhaul_core::topology::NodeName;
 use longhaul_network::intended::{IntendedNetwork, LookupNode};
@@ -23,6 +26,21 @@ use longhaul_testbed::port::{
 };
 use longhaul_testbed::refresh::RefreshOutcome;
 use longhaul_testbed::{ErrorKind, TestbedError};
+
+/// Returns `true` if the agents report delays for a pod of `namespace`, also without an object.
+/// A user who may not ask them gets `false`.
+pub fn has_delayed_pods(kubectl: &Kubectl, namespace: &str) -> bool {
+    let selection = PodSelection {
+        kubectl: kubectl.clone(),
+        namespaces: Some(namespace.to_owned()),
+        ..PodSelection::default()
+    };
+    let ask = || -> Result<bool, TestbedError> {
+        Ok(!kubectl.pods_of_set(PODS)?.is_empty()
+            && selection.connect(ConnectPurpose::Inspect)?.has_delays()?)
+    };
+    ask().or_log("cannot ask the pods for their delays") == Some(true)
+}
 
 impl PodSelection {
     pub(super) fn pod_inventory(&self, selected: &SelectedPods) -> Result<Inventory, TestbedError> {
@@ -130,13 +148,26 @@ impl TestbedSelection for PodSelection {
 }
 
 impl ClusterSelection for PodSelection {
-    fn leave_out_new_nodes(
+    fn match_file(
         &mut self,
         _in_file: &[NodeName],
+        _source: &str,
         _purpose: ConnectPurpose,
-    ) -> Result<Vec<String>, TestbedError> {
+    ) -> Result<Vec<Message>, TestbedError> {
         // Pods get the delays of their regions.
         Ok(Vec::new())
+    }
+
+    fn renew(&self, stay: Duration) -> Result<usize, TestbedError> {
+        self.check_agents()?;
+        let same = self.related()?.0.into_iter().filter(|it| it.is_same);
+        let objects = Vec::from_iter(same.map(|it| it.object.json));
+        let write = |object: &Value| write_one(&self.kubectl, POD_DELAYS_PLURAL, object);
+        renew(&objects, stay, SystemTime::now(), write)
+    }
+
+    fn check_replay(&self) -> Result<(), TestbedError> {
+        self.refuse_exposed_services()
     }
 
     fn missed_traffic(&self, table: &IntendedNetwork) -> Vec<String> {
@@ -190,14 +221,13 @@ impl DelayDeclaration for PodSelection {
                 lines.push(Message::result(error));
             }
         }
-        if let (Ok(task), Ok(services)) = (ValidatedPodDelays::read(&object.json), self.frontends())
-        {
-            let pods: Vec<RegionPod> = selected.pods.into_iter().map(|(pod, _)| pod).collect();
-            lines.extend(cluster_ip_delays::route(
-                &mut task.network(&pods),
-                &pods,
-                &services,
-            ));
+        if let Ok(task) = ValidatedPodDelays::read(&object.json) {
+            for missed in self.missed_services(&task, selected.pods)? {
+                is_success = false;
+                if !lines.iter().any(|line| line.text.contains(&missed)) {
+                    lines.push(Message::failure(missed));
+                }
+            }
         }
         Ok(OperationReport { lines, is_success })
     }

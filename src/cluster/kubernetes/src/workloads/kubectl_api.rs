@@ -107,6 +107,7 @@ impl ApiClient for Kubectl {
         match patch {
             PatchKind::Strategic => {}
             PatchKind::Merge => args.push("--type=merge"),
+            PatchKind::Json => args.push("--type=json"),
             PatchKind::Status | PatchKind::StatusDryRun => {
                 args.extend(["--type=json", "--subresource=status"]);
             }

@@ -16,14 +16,16 @@ use std::time::SystemTime;
 use serde_json::Value;
 
 use longhaul_matrix::DelayMatrix;
-use longhaul_rescheduler::api::{ApiClient, ApiError, list, list_map};
-use longhaul_rescheduler::measured_delays::MeasuredDelays;
+use longhaul_rescheduler::api::{ApiClient, ApiError, kind, list, list_if_installed, list_map};
+use longhaul_rescheduler::measured_delays::{MeasuredDelays, UnmeasuredDelays};
 
 use crate::delay_changes::{has_service_rule, last_change};
+use crate::kubectl::text;
 use crate::latency_matrix::measured_at;
 use crate::node_delays::DELAYS_PLURAL;
 use crate::node_latencies::LatenciesObject;
-use crate::{GROUP, PLURAL, VERSION, latencies, read_row};
+use crate::pod_delays_validation::{ValidatedPodDelays, namespaces};
+use crate::{GROUP, PLURAL, POD_DELAYS_PLURAL, VERSION, latencies, read_row};
 
 const NAME_LABEL: &str = "app.kubernetes.io/name";
 const TESTBED: &str = "longhaul-testbed";
@@ -45,8 +47,12 @@ pub fn measured_delays(api: &dyn ApiClient) -> Result<Option<DelayMatrix>, ApiEr
     Ok(latencies(&measurements(api)?, SystemTime::now()).matrix)
 }
 
-/// Like [`measured_delays`], with the facts that a decision needs about their age.
-pub fn dated_delays(api: &dyn ApiClient) -> Result<Option<MeasuredDelays>, ApiError> {
+/// Like [`measured_delays`], with the facts that a decision needs about their age, and about
+/// their validity for the pods of `namespace`.
+pub fn dated_delays(
+    api: &dyn ApiClient,
+    namespace: &str,
+) -> Result<Option<MeasuredDelays>, ApiError> {
     let mut objects = measurements(api)?;
     let now = SystemTime::now();
     let Some(matrix) = latencies(&objects, now).matrix else {
@@ -72,13 +78,38 @@ pub fn dated_delays(api: &dyn ApiClient) -> Result<Option<MeasuredDelays>, ApiEr
         )
     };
     let stored = stored_delays(api, read)?;
+    let has_service_rule = stored.iter().any(|(_, has_rule)| *has_rule);
+    let unmeasured = pod_delays_in(api, namespace, now)?
+        .map(UnmeasuredDelays::PodDelays)
+        .or(has_service_rule.then_some(UnmeasuredDelays::ServiceRule));
 
     Ok(Some(MeasuredDelays {
         matrix,
         measured_at,
         interval,
         changed_at: stored.iter().filter_map(|(change, _)| *change).max(),
-        has_service_rule: stored.iter().any(|(_, has_rule)| *has_rule),
+        unmeasured,
+    }))
+}
+
+/// Returns the namespace and name of a `PodDelays` object that may delay pods of `namespace`.
+fn pod_delays_in(
+    api: &dyn ApiClient,
+    namespace: &str,
+    now: SystemTime,
+) -> Result<Option<String>, ApiError> {
+    let objects: Vec<Value> = list_if_installed(api, kind(GROUP, VERSION, POD_DELAYS_PLURAL))?;
+    let found = objects.iter().find(|object| {
+        // An invalid object keeps its earlier spec.
+        namespaces(object).iter().any(|own| own == namespace)
+            && !ValidatedPodDelays::read(object).is_ok_and(|task| !task.is_active(now))
+    });
+    Ok(found.map(|it| {
+        format!(
+            "{}/{}",
+            text(it, "/metadata/namespace"),
+            text(it, "/metadata/name")
+        )
     }))
 }
 

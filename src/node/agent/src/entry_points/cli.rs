@@ -1,7 +1,7 @@
 //! The command line of `longhaul-agent`.
 
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -21,6 +21,7 @@ use crate::protocol::ALL_INTERFACES;
 use crate::{interface_lock, orphan_cleanup, pod_namespaces, session_client};
 use longhaul_core::program::{finish, time};
 use longhaul_core::units::Span;
+use longhaul_measure::targets::slowest_handshake;
 use longhaul_tc::netlink::Connection;
 use longhaul_tc::netlink::route_lookup::{self, InterfaceDetectionError};
 
@@ -49,6 +50,12 @@ The session ends when standard input closes. Delays end with the last session th
     Guard(GuardArgs),
     /// Remove all network delays and devices that longhaul set up in this node's pods
     SweepPods,
+    /// Time TCP handshakes until one takes long enough, and print the longest in nanoseconds
+    #[command(hide = true)]
+    Handshakes {
+        address: SocketAddr,
+        enough_ns: u64,
+    },
     /// Print what this user can do here without sudo: `change`, `measure` or `none`
     #[command(hide = true)]
     Rights,
@@ -137,6 +144,14 @@ pub fn command() -> ExitCode {
         AgentCommand::Rights => {
             return finish(|out| {
                 writeln!(out, "{}", crate::observer::rights()?)?;
+                Ok(ExitCode::SUCCESS)
+            });
+        }
+        AgentCommand::Handshakes { address, enough_ns } => {
+            return finish(|out| {
+                if let Some(time) = slowest_handshake(address, Duration::from_nanos(enough_ns))? {
+                    writeln!(out, "{}", time.as_nanos())?;
+                }
                 Ok(ExitCode::SUCCESS)
             });
         }

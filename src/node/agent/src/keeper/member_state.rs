@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use super::{AgentDaemon, PendingRequest};
-use crate::host_protocol::{HostSettings, MemberStatus};
+use crate::host_protocol::{HostSettings, MemberStatus, ROUTED_INTERFACES};
 use crate::kernel_node::{sender_time, uptime};
 use crate::lease::LeaseTime;
+use crate::peer_routes::{Destinations, RouteError};
 use crate::protocol::{Request, Response};
 use longhaul_network::intended::{Expiry, NodeRules};
 
@@ -16,14 +17,44 @@ impl AgentDaemon<'_> {
         self.host.settings().membership.is_some()
     }
 
+    /// Takes the settings from the intent of `request`, and returns those for the worker. The keeper
+    /// stores them apart from the desired state, as a failed request may have changed them too.
+    pub(super) fn take_settings(
+        &mut self,
+        request: &mut Request,
+    ) -> Result<Option<Box<HostSettings>>, RouteError> {
+        if let Some(settings) = request.intent_mut().and_then(|intent| intent.host.take()) {
+            let is_dry_run = settings.membership.is_none();
+            return Ok(Some(Box::new(self.configure(*settings, is_dry_run))));
+        }
+        if self.config.interface != ROUTED_INTERFACES || self.is_member() {
+            return Ok(None);
+        }
+
+        let (destinations, is_addition) = match &*request {
+            Request::Apply { intent, .. } | Request::Compare { intent, .. } => {
+                (Destinations::of_intent(intent), intent.follows_timeline)
+            }
+            Request::Replay(order) => (Destinations::of_replay(order), false),
+            _ => return Ok(None),
+        };
+        let mut settings = destinations.routes()?.settings;
+        settings.is_addition = is_addition;
+        if destinations.is_empty() && self.reconciler.desired.is_some() {
+            settings = self.host.settings().clone();
+        }
+        let is_dry_run = matches!(request, Request::Compare { .. });
+        Ok(Some(Box::new(self.configure(settings, is_dry_run))))
+    }
+
     /// Stores new settings, and returns those for the worker.
-    pub(super) fn configure(&mut self, mut settings: HostSettings) -> HostSettings {
+    fn configure(&mut self, mut settings: HostSettings, is_dry_run: bool) -> HostSettings {
         let has_delays = self.reconciler.desired.is_some();
         if has_delays && settings.is_addition {
             settings.add(self.host.settings());
         }
         // A dry run must not disturb another command.
-        if settings.membership.is_some() || !(has_delays || self.leases.has_holder()) {
+        if !is_dry_run || !(has_delays || self.leases.has_holder()) {
             let has_other_interfaces = settings.interfaces != self.host.settings().interfaces;
             *self.host.settings() = settings;
             if has_other_interfaces {

@@ -156,10 +156,12 @@ impl AgentDaemon<'_> {
             return self.answer(session, id, response);
         }
 
-        // The keeper stores the settings apart from the desired state, as a failed request may
-        // have changed them too.
-        let host = request.intent_mut().and_then(|intent| intent.host.take());
-        let host = host.map(|settings| Box::new(self.configure(*settings)));
+        let host = match self.take_settings(&mut request) {
+            Ok(host) => host,
+            Err(error) => {
+                return self.answer(session, id, Response::Failed(error.to_string().into()));
+            }
+        };
 
         match &request {
             Request::Detach {

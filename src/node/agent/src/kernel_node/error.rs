@@ -41,7 +41,7 @@ pub(crate) enum NodeError {
     SharedLink,
     #[error(
         "this host reaches its peers through several interfaces, so one uplink or downlink limit \
-         cannot cover them; choose one with --interface, or set `rate` on its paths"
+         cannot cover them; set `rate` on its paths, or choose one with --interface outside a cluster"
     )]
     SeveralInterfaces,
     #[error(

@@ -56,6 +56,32 @@ pub(super) fn time(
     }
 }
 
+/// Times handshakes until one takes `enough` time, and returns the longest. Returns `None` if one
+/// is not accepted.
+///
+/// A balancer that sends half of them the long way hides that in one of 16 million calls.
+pub fn slowest_handshake(address: SocketAddr, enough: Duration) -> io::Result<Option<Duration>> {
+    const ATTEMPTS: usize = 24;
+
+    let mut slowest = Duration::ZERO;
+    for _ in 0..ATTEMPTS {
+        let mut outcome = Outcome::default();
+        let mut pending = Vec::from_iter(start(address, &mut outcome)?);
+        while let Some(until) = pending.first().map(|only| only.started + TIMEOUT) {
+            wait(&mut pending, until, &mut outcome)?;
+        }
+
+        let Some(time) = outcome.round_trips[0] else {
+            return Ok(None);
+        };
+        slowest = slowest.max(time);
+        if slowest >= enough {
+            break;
+        }
+    }
+    Ok(Some(slowest))
+}
+
 /// Adds a probe to `outcome`. Returns its handshake, unless that has failed at once.
 fn start(address: SocketAddr, outcome: &mut Outcome) -> io::Result<Option<Handshake>> {
     let socket = Socket::new(

@@ -18,6 +18,7 @@ use crate::{
     IcmpProber, ProbeError, ProbePattern, ProbeReport, ProbeRequest, Prober, SentProbe, StopSignal,
 };
 
+pub use handshakes::slowest_handshake;
 pub use target::{Target, TargetListError};
 
 /// Time for opening sockets, in the first attempt and at most.

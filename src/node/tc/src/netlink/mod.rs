@@ -15,6 +15,7 @@ pub mod link;
 pub mod link_monitor;
 pub(crate) mod raw_socket;
 pub mod route_lookup;
+pub mod tunnels;
 
 pub use connection::{Connection, Request};
 pub use error::{BatchError, NetlinkError, RejectedRequest};

@@ -144,7 +144,7 @@ impl Node {
         self.metadata.label(ZONE)
     }
 
-    pub(crate) fn is_ready(&self) -> bool {
+    pub fn is_ready(&self) -> bool {
         true_condition(&self.status.conditions, "Ready").is_some()
     }
 
@@ -244,6 +244,7 @@ impl ReplicaSet {
 pub struct Service {
     pub metadata: Metadata,
     pub(crate) spec: ServiceSpec,
+    status: Value,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -258,6 +259,9 @@ pub(crate) struct ServiceSpec {
     traffic_distribution: Option<String>,
     internal_traffic_policy: String,
     external_traffic_policy: String,
+    #[serde(rename = "externalIPs")]
+    external_ips: Vec<String>,
+    session_affinity: String,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -267,6 +271,7 @@ pub(crate) struct ServicePort {
     pub(crate) name: String,
     pub(crate) app_protocol: Option<String>,
     target_port: Value,
+    node_port: Option<u16>,
 }
 
 impl ServicePort {
@@ -300,6 +305,38 @@ impl Service {
     pub fn port_named(&self, name: &str) -> Option<u16> {
         let port = self.spec.ports.iter().find(|port| port.name == name)?;
         Some(port.port)
+    }
+
+    pub fn node_port_named(&self, name: &str) -> Option<u16> {
+        let mut ports = self.spec.ports.iter();
+        ports.find(|port| port.name == name)?.node_port
+    }
+
+    fn balancers(&self) -> impl Iterator<Item = &Value> {
+        let balancers = self.status["loadBalancer"]["ingress"].as_array();
+        balancers.into_iter().flatten()
+    }
+
+    /// Returns its external IPs, and the addresses of its load balancers.
+    pub fn external_addresses(&self) -> impl Iterator<Item = IpAddr> {
+        let balancers = self.balancers().filter_map(|own| own["ip"].as_str());
+        let external = self.spec.external_ips.iter().map(String::as_str);
+        external.chain(balancers).filter_map(|ip| ip.parse().ok())
+    }
+
+    /// Returns `true` if one of its load balancers has only a host name.
+    pub fn has_named_balancer(&self) -> bool {
+        self.balancers().any(|own| own["ip"].is_null())
+    }
+
+    /// Returns `true` if requests to its node ports and external addresses are not masqueraded.
+    pub fn keeps_external_source(&self) -> bool {
+        self.spec.external_traffic_policy == "Local"
+    }
+
+    /// Returns `true` if a connection to its cluster IP may go to any of its ready endpoints.
+    pub fn balances_evenly(&self) -> bool {
+        !self.routes_by_topology() && self.spec.session_affinity != "ClientIP"
     }
 
     pub fn selects(&self, labels: &Labels) -> bool {
@@ -384,12 +421,16 @@ impl EndpointSlice {
 
     /// Returns the IP addresses of all endpoints, ready or not.
     pub fn addresses(&self) -> impl Iterator<Item = IpAddr> {
-        self.endpoints
-            .iter()
-            .flatten()
-            .filter_map(|endpoint| endpoint["addresses"].as_array())
-            .flatten()
-            .filter_map(|address| address.as_str()?.parse().ok())
+        self.endpoints().map(|(address, _)| address)
+    }
+
+    /// Returns the IP addresses of all endpoints, each with `true` if it receives traffic.
+    pub fn endpoints(&self) -> impl Iterator<Item = (IpAddr, bool)> {
+        self.endpoints.iter().flatten().flat_map(|endpoint| {
+            let is_ready = endpoint["conditions"]["ready"] != false;
+            let addresses = endpoint["addresses"].as_array().into_iter().flatten();
+            addresses.filter_map(move |address| Some((address.as_str()?.parse().ok()?, is_ready)))
+        })
     }
 
     pub fn service(&self) -> Option<&str> {

@@ -5,7 +5,7 @@ use longhaul_policies::placement;
 
 use crate::api::ApiError;
 use crate::credentials::CredentialsError;
-use crate::measured_delays::{OutdatedDelays, ServiceRule};
+use crate::measured_delays::{OutdatedDelays, UnmeasuredDelays};
 use crate::recommend::RecommendError;
 use crate::traffic::TrafficError;
 
@@ -42,7 +42,7 @@ pub(super) enum PeriodicCheckError {
     #[error(transparent)]
     Outdated(#[from] OutdatedDelays),
     #[error(transparent)]
-    ServiceRule(#[from] ServiceRule),
+    Unmeasured(#[from] UnmeasuredDelays),
     #[error(transparent)]
     Parameter(#[from] ParameterError),
     #[error(transparent)]

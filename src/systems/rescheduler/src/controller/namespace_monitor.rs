@@ -324,7 +324,7 @@ impl<'a> NamespaceMonitor<'a> {
         if spec.by != CostObjective::Zones
             && let Some(measured) = &measured
         {
-            measured.check_services()?;
+            measured.check_coverage()?;
             measured.check()?;
         }
         let request = RecommendationRequest {

@@ -59,7 +59,7 @@ impl Network {
             measured_at: at(start).0,
             interval: Duration::from_secs(INTERVAL),
             changed_at: self.last_change().map(|second| at(second).0),
-            has_service_rule: false,
+            unmeasured: None,
         }
     }
 }

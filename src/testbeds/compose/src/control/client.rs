@@ -20,8 +20,8 @@ use longhaul_network::intended::{
 };
 use longhaul_testbed::evidence::TrafficEvidence;
 use longhaul_testbed::port::{
-    AdapterStatus, ConnectedTestbed, FaultWitness, NamesInFiles, RuleEditOutcome, ServicePort,
-    TestbedAdapter, TestbedFacts, TestbedIdentity, UnresolvedDelays, fit_members, mismatch,
+    AdapterStatus, ConnectedTestbed, FaultWitness, RuleEditOutcome, ServicePort, TestbedAdapter,
+    TestbedFacts, TestbedIdentity, UnresolvedDelays, fit_members, mismatch,
 };
 use longhaul_testbed::{NodeResponses, NodeRole, NodeState, Reachability, Testbed, TestbedError};
 
@@ -205,7 +205,6 @@ impl TestbedAdapter for RelayedProjectAdapter {
             delays_all_addresses: false,
             shared_links: None,
             tcp: None,
-            names_in_files: NamesInFiles::Own,
             advice_on_mismatch: None,
         }
     }

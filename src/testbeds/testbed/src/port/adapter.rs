@@ -44,6 +44,21 @@ pub trait TestbedAdapter: Send {
         Ok(table)
     }
 
+    /// Returns the names under which the `nodes` appear in a file that has the names `in_file`.
+    fn aliases(
+        &self,
+        _in_file: &[NodeName],
+        nodes: Vec<NodeName>,
+    ) -> Result<Vec<NodeName>, TestbedError> {
+        Ok(nodes)
+    }
+
+    /// Extends the delays that a command has just applied to the traffic that no file names, and
+    /// fails if some traffic between the nodes misses them.
+    fn complete(&mut self, _testbed: &mut dyn Testbed) -> Result<(), TestbedError> {
+        Ok(())
+    }
+
     /// Returns the regions that `longhaul set` accepts in place of node names.
     fn regions(&self) -> Regions {
         Regions::default()
@@ -150,29 +165,8 @@ pub struct TestbedFacts {
     pub shared_links: Option<SharedLinks>,
     /// The nodes' TCP settings, if the testbed controls them.
     pub tcp: Option<EffectiveTcpSettings>,
-    pub names_in_files: NamesInFiles,
     /// Advice for a file whose nodes do not match the testbed.
     pub advice_on_mismatch: Option<&'static str>,
-}
-
-/// The names under which the nodes of a testbed appear in a file.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum NamesInFiles {
-    Own,
-    /// The names of any file with as many nodes, in order.
-    Any,
-    Mapped(Vec<NodeName>),
-}
-
-impl NamesInFiles {
-    /// Returns the names of `nodes` in a file that has the names `in_file`.
-    pub(super) fn resolve(&self, in_file: &[NodeName], nodes: Vec<NodeName>) -> Vec<NodeName> {
-        match self {
-            Self::Any if in_file.len() == nodes.len() => in_file.to_vec(),
-            Self::Mapped(names) => names.clone(),
-            Self::Own | Self::Any => nodes,
-        }
-    }
 }
 
 /// The purpose for which a command claims the nodes.

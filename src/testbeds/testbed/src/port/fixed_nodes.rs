@@ -1,6 +1,6 @@
 //! The simplest adapter, and the operations that it shares with the others.
 
-use super::{NamesInFiles, RuleEditOutcome, TestbedAdapter, TestbedFacts, TestbedIdentity};
+use super::{RuleEditOutcome, TestbedAdapter, TestbedFacts, TestbedIdentity};
 use crate::transaction::{AgentStore, BaseChange, MatrixRefresh, RuleEdit, commit};
 use crate::{Testbed, TestbedError};
 use longhaul_network::intended::{NameScope, Regions, RuleChange, Rules};
@@ -19,7 +19,6 @@ impl TestbedAdapter for FixedNodesAdapter {
             delays_all_addresses: false,
             shared_links: None,
             tcp: None,
-            names_in_files: NamesInFiles::Own,
             advice_on_mismatch: None,
         }
     }

@@ -36,7 +36,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Deserializer};
 
 pub use self::adapter::{
-    ClaimKind, DelayFollower, FaultWitness, NamesInFiles, NodeTracker, TestbedAdapter, TestbedFacts,
+    ClaimKind, DelayFollower, FaultWitness, NodeTracker, TestbedAdapter, TestbedFacts,
 };
 pub use self::connect_purpose::ConnectPurpose;
 pub use self::connected_testbed::{
@@ -49,6 +49,7 @@ pub use self::gap_summary::GapSummary;
 pub use self::node_matching::missing_entry;
 pub use self::node_matching::{
     fit_members, in_order, is_positional, mismatch, refuse_node_settings, regions_of,
+    without_spare_nodes,
 };
 pub use self::program_launcher::{LaunchCommand, ProgramLauncher, TrialNodes};
 pub use self::proof::{CutState, PartitionCheck, PathCutCheck};

@@ -30,7 +30,7 @@ pub fn is_positional(names: &[NodeName]) -> bool {
 }
 
 /// Reorders a matrix to match the node `names` of the testbed `owner`. A matrix with names must
-/// have exactly these names, and a matrix without names is returned unchanged.
+/// have exactly these names. One without names keeps its order, unless the nodes have its numbers.
 pub fn in_order(
     names: &[NodeName],
     owner: &str,
@@ -46,7 +46,7 @@ pub fn in_order(
             names.len()
         )));
     }
-    if is_positional(entries) {
+    if is_positional(entries) && !names.iter().all(|name| entries.contains(name)) {
         return Ok(intended);
     }
     let order = names
@@ -67,7 +67,7 @@ pub fn in_order(
 }
 
 /// Removes the entries of a matrix that are not among `names`, provided that it has all of those.
-pub(super) fn without_spare_nodes(
+pub fn without_spare_nodes(
     names: &[NodeName],
     intended: IntendedNetwork,
     source: &str,

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::refresh::RefreshOutcome;
 use crate::{ErrorKind, TestbedError};
+use longhaul_core::message::Message;
 use longhaul_core::topology::NodeName;
 use longhaul_network::intended::{IntendedNetwork, LookupNode};
 
@@ -63,13 +64,22 @@ pub trait TestbedSelection {
 
 /// The nodes or pods of a Kubernetes cluster, which keeps their delays in objects.
 pub trait ClusterSelection {
-    /// Leaves out new nodes, which a file with the nodes `in_file` does not cover, and returns
-    /// their names.
-    fn leave_out_new_nodes(
+    /// Matches the nodes to those of the file `source`, and leaves out the new ones that it does
+    /// not cover. Returns what the user must know of that.
+    fn match_file(
         &mut self,
         in_file: &[NodeName],
+        source: &str,
         purpose: ConnectPurpose,
-    ) -> Result<Vec<String>, TestbedError>;
+    ) -> Result<Vec<Message>, TestbedError>;
+
+    /// Lets the stored delays last for `stay` at least. Returns the number of their objects.
+    fn renew(&self, stay: Duration) -> Result<usize, TestbedError>;
+
+    /// Fails if a timeline would miss some traffic.
+    fn check_replay(&self) -> Result<(), TestbedError> {
+        Ok(())
+    }
 
     /// Returns a warning for each rule of `table` that would miss its traffic.
     fn missed_traffic(&self, table: &IntendedNetwork) -> Vec<String>;

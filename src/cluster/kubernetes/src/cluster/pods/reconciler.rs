@@ -1,12 +1,13 @@
 //! Reconciles the pods of this node with one `PodDelays` object.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use kube::Client;
 use kube::api::DynamicObject;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::ObjectKey;
@@ -14,12 +15,18 @@ use super::delayed_pods::DelayedPods;
 use super::selection_watcher::{SelectionSnapshot, SelectionWatcher, selector_error};
 use super::status::{NodeReport, PodDelaysPhase, VerificationResult};
 use super::status_writer::{StatusWriter, status};
+use crate::cluster::delay_session::in_pod;
+use crate::cluster::last_valid::{InForce, LastValid};
 use crate::cluster::node_delays_reconciler::version;
 use crate::cluster::status_conditions::rfc3339;
+use crate::delay_verification::VerificationOutcome;
 use crate::pod_delays::{NodeState, POD_DELAYS_KIND, PodDelaysStatus};
 use crate::pod_delays_validation::ValidatedPodDelays;
 use crate::pod_start_sync::{peers, starting};
 use crate::region_pod::RegionPod;
+use crate::service_entrances::HandshakeProof;
+use longhaul_core::log::OrLog;
+use longhaul_measure::targets::slowest_handshake;
 
 /// Interval between checks of the applied delays.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -44,6 +51,9 @@ pub(super) struct PodDelaysReconciler {
     active: DelayedNamespaces,
     pods: DelayedPods,
     writer: StatusWriter,
+    last_valid: LastValid,
+    /// The fault of the object, while its last valid spec is in force.
+    fault: Option<String>,
     /// The generation of the `PodDelays` object that is being reconciled.
     generation: i64,
     /// Describes the latest period in which the pods had no delays.
@@ -70,6 +80,8 @@ impl PodDelaysReconciler {
             node: node.to_owned(),
             key,
             active,
+            last_valid: LastValid::default(),
+            fault: None,
             generation: 0,
             interruption: None,
             verification: None,
@@ -149,12 +161,22 @@ impl PodDelaysReconciler {
             self.pods.release().await;
             return object.changed().await.map_err(|_| ShutdownRequested);
         };
-        let mut task = match ValidatedPodDelays::read(&json!(current)) {
+        let whole = json!(current);
+        let own = match ValidatedPodDelays::read(&whole) {
             Ok(task) => selector_error(&self.client, &task)
                 .await
                 .map_or(Ok(task), Err),
             Err(error) => Err(error.to_string()),
         };
+        let read = |object: &Value| ValidatedPodDelays::read(object).ok();
+        let InForce {
+            spec: mut task,
+            fault,
+        } = self.last_valid.in_force(&whole, own, read);
+        let stored = fault.as_ref().and_then(|_| self.last_valid.to_stored());
+        self.writer.store_last_valid(current, stored).await;
+        self.fault = fault;
+
         let mut members = match &task {
             Ok(task) => Some(SelectionWatcher::watch(&self.client, task).await),
             Err(_) => None,
@@ -207,7 +229,13 @@ impl PodDelaysReconciler {
         let is_written = self.writer.report(object, Some(report)).await;
         pause(
             self.writer
-                .summarise(object, PodDelaysPhase::Invalid(why))
+                .summarise(
+                    object,
+                    PodDelaysPhase::Invalid {
+                        why,
+                        keeps_earlier: false,
+                    },
+                )
                 .await
                 && is_written,
         )
@@ -222,24 +250,31 @@ impl PodDelaysReconciler {
     ) -> Duration {
         let now = SystemTime::now();
         if !task.is_active(now) {
-            let phase = if task.has_expired(now) {
-                PodDelaysPhase::Expired
-            } else {
-                PodDelaysPhase::Suspended
-            };
             let is_done = self
                 .stand_by(snapshot.unwrap_or_default().pods, object)
                 .await;
+            let phase = match &self.fault {
+                Some(why) => PodDelaysPhase::Invalid {
+                    why,
+                    keeps_earlier: false,
+                },
+                None if task.has_expired(now) => PodDelaysPhase::Expired,
+                None => PodDelaysPhase::Suspended,
+            };
             return pause(self.writer.summarise(object, phase).await && is_done);
         }
         self.set_active(&task.namespaces);
         let is_done = match snapshot {
             Some(snapshot) => {
                 let is_done = self.apply(task, &snapshot, object).await;
-                self.writer
-                    .summarise(object, PodDelaysPhase::Active(&snapshot))
-                    .await
-                    && is_done
+                let phase = match &self.fault {
+                    Some(why) => PodDelaysPhase::Invalid {
+                        why,
+                        keeps_earlier: true,
+                    },
+                    None => PodDelaysPhase::Active(&snapshot),
+                };
+                self.writer.summarise(object, phase).await && is_done
             }
             None => false,
         };
@@ -297,6 +332,7 @@ impl PodDelaysReconciler {
             .filter(|(node, _)| *node == self.node)
             .map(|(_, problem)| problem)
             .chain(&snapshot.refusals)
+            .chain(&self.fault)
             .cloned();
         let mut state = self.state(problems.chain(outcome.failures).collect());
         state.conflict = outcome.conflicts.first().cloned();
@@ -319,7 +355,12 @@ impl PodDelaysReconciler {
         let needs_proof = has_pods && self.needs_proof() && time_to_rule_end(task) > CHECK_INTERVAL;
         // Pings take as long as the delays, so postpone them while any pod is waiting to start.
         if needs_proof && is_quiet {
-            self.prove().await;
+            // A handshake also needs the delays of its server's node.
+            let is_settled = pods.iter().all(|pod| {
+                let known = status.nodes.get(&pod.node);
+                pod.is_ending || known.is_some_and(|known| known.peers == state.peers)
+            });
+            self.prove(task, snapshot, is_settled).await;
         }
         let report = (has_pods || !state.problems.is_empty()).then(|| NodeReport {
             state: state.clone(),
@@ -357,8 +398,29 @@ impl PodDelaysReconciler {
         })
     }
 
-    async fn prove(&mut self) {
-        self.verification = self.pods.prove().await.map(|finding| {
+    async fn prove(
+        &mut self,
+        task: &ValidatedPodDelays,
+        snapshot: &SelectionSnapshot,
+        is_settled: bool,
+    ) {
+        let is_client = |pod: &RegionPod| is_settled && self.pods.contains(pod);
+        let (mut missed, proof) =
+            task.check_services(&snapshot.pods, &snapshot.services, is_client);
+        if let Some(proof) = proof {
+            missed.extend(disprove(snapshot.pods[proof.client].addresses[0], proof).await);
+        }
+
+        let finding = if missed.is_empty() {
+            self.pods.prove().await
+        } else {
+            Some(VerificationOutcome {
+                status: "False",
+                reason: "ServiceNotDelayed",
+                message: missed.join("; "),
+            })
+        };
+        self.verification = finding.map(|finding| {
             let verification = VerificationResult {
                 status: finding.status.to_owned(),
                 reason: finding.reason.to_owned(),
@@ -367,6 +429,15 @@ impl PodDelaysReconciler {
             (Instant::now(), verification)
         });
     }
+}
+
+/// Times the handshakes of `proof` from the pod `client`, and describes any failure.
+async fn disprove(client: IpAddr, proof: HandshakeProof) -> Option<String> {
+    let probe = move || {
+        let time = || Ok(slowest_handshake(proof.address, proof.round_trip)?);
+        proof.failure(in_pod(client, time).or_log("cannot probe a Service")?)
+    };
+    tokio::task::spawn_blocking(probe).await.ok()?
 }
 
 fn time_to_rule_end(task: &ValidatedPodDelays) -> Duration {

@@ -58,7 +58,11 @@ pub(super) struct AggregatedStatus {
 /// The current phase of a `PodDelays` object.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum PodDelaysPhase<'a> {
-    Invalid(&'a str),
+    /// The pods may keep the delays of an earlier spec.
+    Invalid {
+        why: &'a str,
+        keeps_earlier: bool,
+    },
     Expired,
     Suspended,
     Active(&'a SelectionSnapshot),
@@ -86,12 +90,17 @@ impl AggregatedStatus {
         let mut accepted = ("True", "Valid", String::new());
         let mut others = Vec::new();
         let applied = match phase {
-            PodDelaysPhase::Invalid(why) => {
+            PodDelaysPhase::Invalid { why, keeps_earlier } => {
                 accepted = ("False", "Invalid", why.to_owned());
+                let effect = if keeps_earlier {
+                    "its last valid spec stays in force"
+                } else {
+                    "no delays are applied"
+                };
                 (
                     "False",
                     "Invalid",
-                    "the PodDelays object is invalid, so no delays are applied".to_owned(),
+                    format!("the PodDelays object is invalid, so {effect}"),
                 )
             }
             PodDelaysPhase::Expired => ("False", "Expired", String::new()),

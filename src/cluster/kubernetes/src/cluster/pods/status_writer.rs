@@ -80,6 +80,13 @@ impl StatusWriter {
         false
     }
 
+    /// Brings `status.lastValid` up to date.
+    pub(super) async fn store_last_valid(&self, object: &DynamicObject, spec: Option<String>) {
+        if object.data["status"]["lastValid"].as_str() != spec.as_deref() {
+            self.patch(json!({"status": {"lastValid": spec}})).await;
+        }
+    }
+
     async fn patch(&self, patch: Value) -> bool {
         patch_status(&self.api, &self.name, patch, ConflictPolicy::Ignore).await
     }

@@ -1,7 +1,6 @@
 //! The rescheduler process. Its HTTP servers run on the async runtime, and its control loops on
 //! dedicated threads.
 
-mod blocking_client;
 mod https_client;
 mod prometheus;
 mod wakeups;
@@ -28,10 +27,10 @@ use longhaul_rescheduler::moves::{LeaderLease, PodMoveExecutor, SharedWebhookSta
 use longhaul_rescheduler::time::Timestamp;
 use longhaul_rescheduler::traffic::prometheus::PrometheusClient;
 
-use self::blocking_client::BlockingClient;
 use self::prometheus::PrometheusArgs;
 use self::wakeups::WakeupRegistry;
 use self::webhook::TlsIdentity;
+use super::blocking_client::BlockingClient;
 use super::health_probes::answer_probes;
 use super::http_server::{TextResponse, any_address, serve};
 use crate::workloads::dated_delays;
@@ -203,7 +202,7 @@ impl SharedState {
     fn control(&self, namespace: &str) {
         let sources = DataSources {
             prometheus: self.prometheus.as_ref(),
-            delays: &|| dated_delays(&self.api),
+            delays: &|| dated_delays(&self.api, namespace),
             https: https_client::probe,
         };
         let mut controller =

@@ -7,27 +7,33 @@ use std::time::{Duration, SystemTime};
 use super::node_lookup::NodeLookup;
 use super::{NodeSelection, hosts};
 use crate::DELAYS_KIND;
-use crate::kubectl::{TESTBED, TestbedNode};
+use crate::delay_verification::{judge, node_targets};
+use crate::kubectl::TestbedNode;
 use crate::node_timeline::out_of_step;
-use crate::testbeds::exempt_services::vital;
+use crate::testbeds::exempt_services::{selectors, vital};
 use crate::testbeds::node_delays_client::{self, NodeDelaysClient, row_specs};
+use crate::testbeds::node_map::aliases;
 use crate::testbeds::node_timeline_store::NodeTimelineStore;
 use crate::testbeds::target_ports::{all_port_mappings, with_target_ports};
 use crate::testbeds::{
-    NODE_DELAYS_TOKEN, NewNodeTracker, NodeMap, UndelayedNode, pod_delays_objects,
+    NODE_DELAYS_TOKEN, NewNodeTracker, UndelayedNode, no_agent, pod_delays_objects,
 };
 use longhaul_agent::protocol::ReplayRequest;
 use longhaul_core::message::{Message, results};
-use longhaul_core::topology::Node;
+use longhaul_core::topology::{Node, NodeName};
+use longhaul_core::units::{Rtt, nanos};
 use longhaul_network::intended::{NameScope, Regions, RuleChange};
 use longhaul_shaping::{PacketSelector, ProtocolPorts, Row};
 use longhaul_testbed::port::{
-    AdapterStatus, ClaimKind, DelayFollower, DelayHolder, MonitorEvent, NamesInFiles, NodeTracker,
-    OperationReport, ReplayStorage, RuleEditOutcome, TestbedAdapter, TestbedFacts, TestbedIdentity,
-    UnresolvedDelays, mismatch, wait_for_hold,
+    AdapterStatus, ClaimKind, ConnectPurpose, DelayFollower, DelayHolder, MonitorEvent,
+    NodeTracker, OperationReport, ReplayStorage, RuleEditOutcome, TestbedAdapter, TestbedFacts,
+    TestbedIdentity, UnresolvedDelays, mismatch, wait_for_hold,
 };
 use longhaul_testbed::transaction::{AgentStore, BaseChange, MatrixRefresh, RuleEdit, commit};
-use longhaul_testbed::{Testbed, TestbedError};
+use longhaul_testbed::{ErrorKind, Testbed, TestbedError, ping};
+
+/// The wait for pings that miss their delays. Those that take longer need no judgement.
+const PROOF_TIME: Duration = Duration::from_millis(50);
 
 pub(super) struct NodeTestbedAdapter {
     selection: NodeSelection,
@@ -39,26 +45,6 @@ pub(super) struct NodeTestbedAdapter {
 }
 
 impl NodeTestbedAdapter {
-    /// Returns, for each node, selectors for the traffic that is never impaired: essential
-    /// services, such as the kubelet, at the node's own addresses. The same ports on pods are still
-    /// delayed.
-    fn protected(&self) -> Vec<Vec<PacketSelector>> {
-        self.nodes
-            .iter()
-            .map(|node| {
-                node.addresses
-                    .iter()
-                    .flat_map(|address| {
-                        let prefix = (*address).into();
-                        self.protected
-                            .iter()
-                            .map(move |&service| PacketSelector { prefix, service })
-                    })
-                    .collect()
-            })
-            .collect()
-    }
-
     pub(super) fn new(selection: NodeSelection, nodes: Vec<TestbedNode>) -> Self {
         Self {
             protected: if selection.no_protect {
@@ -100,6 +86,9 @@ impl NodeTestbedAdapter {
             .extend(results(pod_delays_objects::describe_active(
                 &selection.kubectl,
             )?));
+        let failures = pod_delays_objects::failures(&selection.kubectl)?;
+        status.has_failed |= !failures.is_empty();
+        status.kept.extend(results(failures));
         if objects.iter().any(|object| object.is_active(now)) {
             let new = self.nodes.iter().filter(|node| {
                 objects
@@ -172,39 +161,59 @@ impl NodeTestbedAdapter {
     }
 }
 
-fn no_agent() -> String {
-    format!(
-        "no delays applied: the node has no running agent; see: kubectl --namespace {TESTBED} get \
-         pods --output wide"
-    )
-}
-
 impl TestbedAdapter for NodeTestbedAdapter {
     fn facts(&self) -> TestbedFacts {
-        let names_in_files = match &self.selection.map {
-            None => NamesInFiles::Own,
-            Some(NodeMap::Sorted) => NamesInFiles::Any,
-            Some(NodeMap::Pairs(pairs)) => {
-                NamesInFiles::Mapped(pairs.iter().map(|(own, _)| own.clone()).collect())
-            }
-        };
-
         TestbedFacts {
             is_local: false,
             has_real_network: false,
             delays_all_addresses: false,
             shared_links: None,
             tcp: None,
-            names_in_files,
             advice_on_mismatch: Some(
                 "choose nodes with --selector or --map, or use the cluster's node names in the matrix",
             ),
         }
     }
 
+    fn aliases(
+        &self,
+        in_file: &[NodeName],
+        _nodes: Vec<NodeName>,
+    ) -> Result<Vec<NodeName>, TestbedError> {
+        let mut nodes = self.nodes.clone();
+        if self.selection.rows.is_empty() {
+            let mut found =
+                (self.selection).assign_rows(in_file, &nodes, ConnectPurpose::Inspect)?;
+            for node in &mut nodes {
+                node.row = found.rows.remove(&node.name);
+            }
+        }
+        aliases(&nodes, self.selection.map.as_ref())
+    }
+
+    fn complete(&mut self, testbed: &mut dyn Testbed) -> Result<(), TestbedError> {
+        let statuses = testbed.status()?;
+        let targets = Vec::from_iter(statuses.iter().map(|status| node_targets(status.row())));
+        let addresses = (0..).zip(&targets).filter(|(_, own)| !own.is_empty());
+        let addresses =
+            addresses.map(|(node, own)| (node, own.iter().map(|it| it.address).collect()));
+        let replies = ping::run(testbed, &addresses.collect(), PROOF_TIME)?;
+
+        for (node, own) in targets.iter().enumerate() {
+            let round_trips = own.iter().map(|it| replies.get(&(node, it.address)));
+            let round_trips = round_trips.map(|time| Some(Rtt::from_nanos(nanos(*time?))));
+            let finding = judge(own, &Vec::from_iter(round_trips), u64::MAX);
+            if finding.status == "False" {
+                let message = format!("{}: {}", testbed.nodes()[node].name, finding.message);
+                return Err(TestbedError::new(ErrorKind::Node, message));
+            }
+        }
+        Ok(())
+    }
+
     fn scope(&self, nodes: &[Node]) -> NameScope {
         NameScope {
-            protected: self.protected(),
+            protected: selectors(&self.nodes, &self.protected),
             ..NameScope::new(nodes, &Regions::default())
         }
     }

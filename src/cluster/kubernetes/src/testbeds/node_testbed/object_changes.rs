@@ -6,7 +6,7 @@ use ipnet::IpNet;
 use serde_json::Value;
 
 use crate::testbeds::delay_objects::{DelayObjects, write_one};
-use crate::testbeds::node_delays_client::{NodeDelaysClient, failure, refusal};
+use crate::testbeds::node_delays_client::{NodeDelaysClient, failure, owned_object, refusal};
 use crate::testbeds::node_delays_store::NodeDelaysStore;
 use crate::{DELAYS_KIND, DELAYS_PLURAL, NodeDelaysSpec};
 use longhaul_core::topology::{Node, NodeName};
@@ -138,7 +138,7 @@ impl NodeDelaysClient<'_> {
             .iter()
             .find(|known| known.name == node.name.as_str())
         {
-            Some(known) => self.owned_object(known, &NodeDelaysSpec::default()),
+            Some(known) => owned_object(known, &NodeDelaysSpec::default(), self.selector),
             None => serde_json::json!({ "metadata": { "name": node.name } }),
         }
     }

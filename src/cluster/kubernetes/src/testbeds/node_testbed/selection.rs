@@ -1,16 +1,18 @@
 //! Connects to the selected nodes of a cluster, and declares or clears their delays.
 
 use std::io::Write;
+use std::time::{Duration, SystemTime};
 
+use super::super::delay_objects::{name_of, renew, write_one};
 use super::super::node_delays_client::row_specs;
 use super::super::target_ports::{all_port_mappings, missed_services};
 use super::super::{agent_protocol, pod_cleanup, pod_delays_objects};
 use super::{NodeSelection, hosts, without_testbed};
-use crate::{DELAYS_KIND, TESTBED};
+use crate::kubectl::{RejectionReason, TESTBED as SET, default_if};
+use crate::{DELAYS_KIND, DELAYS_PLURAL, TESTBED, cron_job};
 use longhaul_core::message::{Message, results};
 use longhaul_core::topology::NodeName;
 use longhaul_network::intended::{IntendedNetwork, LookupNode};
-use longhaul_rescheduler::moves;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::{
     CleanupReport, ClusterSelection, ConnectPurpose, ConnectedTestbed, DelayDeclaration,
@@ -53,7 +55,11 @@ impl TestbedSelection for NodeSelection {
                 }
             }
         };
-        let remaining = pod_delays_objects::describe_active(&self.kubectl)?;
+        let mut remaining = pod_delays_objects::describe_active(&self.kubectl)?;
+        remaining.extend(cron_job::activity(
+            &self.kubectl,
+            &self.kubectl.command_line(),
+        ));
         report.is_success = remaining.is_empty();
         report.lines.extend(results(remaining));
         Ok(report)
@@ -71,19 +77,45 @@ impl TestbedSelection for NodeSelection {
         Ok(None)
     }
 
+    fn kept_without_nodes(&self) -> Result<Option<OperationReport>, TestbedError> {
+        // A missing testbed is an error if something asks for one.
+        let is_absent = self
+            .kubectl
+            .pods_of_set(SET)
+            .is_ok_and(|agents| agents.is_empty())
+            && !self.kubectl.is_new_testbed()
+            && default_if(RejectionReason::Forbidden, self.kubectl.delays())?.is_empty();
+        if !is_absent {
+            return Ok(None);
+        }
+        crate::testbeds::without_testbed::status(&self.kubectl)
+    }
+
     fn cluster(&mut self) -> Option<&mut dyn ClusterSelection> {
         Some(self)
     }
 }
 
 impl ClusterSelection for NodeSelection {
-    fn leave_out_new_nodes(
+    fn match_file(
         &mut self,
         in_file: &[NodeName],
+        source: &str,
         purpose: ConnectPurpose,
-    ) -> Result<Vec<String>, TestbedError> {
-        self.left_out = self.new_nodes(in_file, purpose)?;
-        Ok(self.left_out.iter().cloned().collect())
+    ) -> Result<Vec<Message>, TestbedError> {
+        let assignment = self.assign_rows(in_file, &self.members(purpose)?, purpose)?;
+        let notes = assignment.notes(source);
+        (self.rows, self.left_out) = (assignment.rows, assignment.left_out);
+        Ok(notes)
+    }
+
+    fn renew(&self, stay: Duration) -> Result<usize, TestbedError> {
+        agent_protocol::check(&self.kubectl, SET, |_| true)?;
+        let nodes = self.matching()?;
+        let mut objects = self.objects_of(&[]).stored()?;
+        objects.retain(|object| nodes.iter().any(|it| it.metadata.name == name_of(object)));
+        let write = |object: &Value| write_one(&self.kubectl, DELAYS_PLURAL, object);
+        renew(&objects, stay, SystemTime::now(), write)
     }
 
     fn missed_traffic(&self, table: &IntendedNetwork) -> Vec<String> {
@@ -111,7 +143,7 @@ impl ClusterSelection for NodeSelection {
     }
 
     fn activity(&self) -> Vec<String> {
-        moves::client::activity(&self.kubectl)
+        pod_cleanup::activity(&self.kubectl)
     }
 
     fn declaration(&self) -> Option<&dyn DelayDeclaration> {

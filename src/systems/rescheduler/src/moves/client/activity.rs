@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use longhaul_core::sanitize::OneLine;
 
 use super::{CleanupReport, open_moves};
-use crate::api::{ApiClient, ApiError, PatchKind, RESCHEDULERS, decode, list};
+use crate::api::{ApiClient, ApiError, PatchKind, RESCHEDULERS, list_if_installed};
 use crate::moves::release::released_pods;
 
 /// A `Rescheduler`, untyped so that an invalid one can still be suspended.
@@ -37,22 +37,7 @@ impl UntypedRescheduler {
 }
 
 fn reschedulers(api: &dyn ApiClient) -> Result<Vec<UntypedRescheduler>, ApiError> {
-    match list(api, &RESCHEDULERS.path(None)) {
-        Err(ApiError::NotFound(_)) => Ok(Vec::new()),
-        // The server checks rights before it checks that the kind exists.
-        Err(ApiError::Forbidden(_)) if !is_installed(api)? => Ok(Vec::new()),
-        objects => objects,
-    }
-}
-
-fn is_installed(api: &dyn ApiClient) -> Result<bool, ApiError> {
-    let path = format!("/apis/{}/{}", RESCHEDULERS.group, RESCHEDULERS.version);
-    let group: Value = match api.get(&path) {
-        Err(ApiError::NotFound(_)) => return Ok(false),
-        answer => decode(&path, &answer?)?,
-    };
-    let mut kinds = group["resources"].as_array().into_iter().flatten();
-    Ok(kinds.any(|kind| kind["name"] == RESCHEDULERS.plural))
+    list_if_installed(api, RESCHEDULERS)
 }
 
 /// Sets every `Rescheduler` to the mode `Recommend`. `kubectl` begins the suggested

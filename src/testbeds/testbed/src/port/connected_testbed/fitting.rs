@@ -48,8 +48,14 @@ impl ConnectedTestbed {
 
     /// Returns the names under which the testbed's nodes appear in a file, given the file's node
     /// names `in_file`.
-    pub fn aliases(&self, in_file: &[NodeName]) -> Vec<NodeName> {
-        self.facts.names_in_files.resolve(in_file, self.names())
+    pub fn aliases(&self, in_file: &[NodeName]) -> Result<Vec<NodeName>, TestbedError> {
+        self.adapter.aliases(in_file, self.names())
+    }
+
+    /// Extends the delays that this command holds to the traffic that no file names, such as that
+    /// to the Services of a cluster. Fails if some traffic between the nodes misses them.
+    pub fn complete(&mut self) -> Result<(), TestbedError> {
+        self.adapter.complete(&mut *self.testbed)
     }
 
     /// Converts a delay table read from a file into a table between the testbed's nodes, in node
@@ -69,7 +75,7 @@ impl ConnectedTestbed {
         source: &str,
     ) -> Result<IntendedNetwork, TestbedError> {
         let spread = self.spread(table, source)?;
-        let names = self.aliases(spread.matrix().names());
+        let names = self.aliases(spread.matrix().names())?;
         self.arrange(without_spare_nodes(&names, spread, source)?, source)
     }
 
@@ -79,7 +85,7 @@ impl ConnectedTestbed {
         spread: IntendedNetwork,
         source: &str,
     ) -> Result<IntendedNetwork, TestbedError> {
-        let names = self.aliases(spread.matrix().names());
+        let names = self.aliases(spread.matrix().names())?;
         let needs_other_lab =
             self.identity.kind == "lab" && names.len() != spread.matrix().names().len();
         let ordered = in_order(&names, &self.to_string(), spread, source).map_err(|error| {

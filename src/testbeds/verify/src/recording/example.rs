@@ -4,8 +4,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use longhaul_core::random::{RandomStreams, unit_interval};
 
-use crate::PathSample;
-use crate::recording::{Columns, HEADER};
+use super::PathSample;
+use super::recorder::{Columns, HEADER};
 
 /// The nodes and delays of the example `net.csv`, so that a lab of it can replay the recording.
 const NODES: [&str; 4] = ["paris", "oslo", "dallas", "tokyo"];

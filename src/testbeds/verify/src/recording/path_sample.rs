@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::LiveMeasurement;
 use longhaul_core::outage_cause::OutageCause;
 use longhaul_core::topology::{NodeIndex, NodeName};
 use longhaul_core::units::Span;
 use longhaul_measure::{NodeClocks, ProbeSample};
 use longhaul_testbed::MeasurementData;
-use longhaul_verify::LiveMeasurement;
 
 /// The times that the probes of one path took.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

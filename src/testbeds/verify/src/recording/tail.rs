@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
 use std::time::SystemTime;
 
-use crate::{PathSample, RecordingError, TraceRecorder};
+use super::{PathSample, RecordingError, TraceRecorder};
 use longhaul_core::csv_escape::unescape_formula;
 use longhaul_core::message::Message;
 

@@ -66,6 +66,7 @@ impl ApiClient for BlockingClient {
         let (suffix, media_type) = match patch {
             PatchKind::Strategic => ("", "application/strategic-merge-patch+json"),
             PatchKind::Merge => ("", "application/merge-patch+json"),
+            PatchKind::Json => ("", "application/json-patch+json"),
             PatchKind::Status => ("/status", "application/json-patch+json"),
             PatchKind::StatusDryRun => ("/status?dryRun=All", "application/json-patch+json"),
         };

@@ -6,12 +6,12 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use crate::PathSample;
+use super::PathSample;
 use longhaul_core::csv_escape::escape_formula;
 use longhaul_core::log::OrLog;
 use longhaul_core::message::Message;
 
-pub(crate) const HEADER: &str = "time,from,to,delay_ms,loss,min_ms,max_ms,probes\n";
+pub(super) const HEADER: &str = "time,from,to,delay_ms,loss,min_ms,max_ms,probes\n";
 
 /// The header of files from earlier releases, which keep their columns.
 const SHORT_HEADER: &str = "time,from,to,delay_ms,loss\n";
@@ -32,13 +32,13 @@ pub enum RecordingError {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Columns {
+pub(super) enum Columns {
     Short,
     Full,
 }
 
 impl Columns {
-    pub(crate) fn line(self, time: &str, sample: &PathSample) -> String {
+    pub(super) fn line(self, time: &str, sample: &PathSample) -> String {
         let [from, to] = [&sample.from, &sample.to].map(|name| escape_formula(name));
         let [delay, min, max] = [sample.delay_ms, sample.min_ms, sample.max_ms]
             .map(|ms| format!("{:.3}", ms.unwrap_or(f64::NAN)));
@@ -107,11 +107,11 @@ impl TraceRecorder {
         Ok(recorder)
     }
 
-    pub(crate) fn exists(&self) -> bool {
+    pub(super) fn exists(&self) -> bool {
         self.0.exists()
     }
 
-    pub(crate) fn failed(&self, error: io::Error) -> RecordingError {
+    pub(super) fn failed(&self, error: io::Error) -> RecordingError {
         RecordingError::Io(self.0.clone(), error)
     }
 
@@ -152,7 +152,7 @@ impl TraceRecorder {
     }
 
     /// Opens the file, and keeps other recorders out until it is closed.
-    pub(crate) fn lock(&self) -> Result<File, RecordingError> {
+    pub(super) fn lock(&self) -> Result<File, RecordingError> {
         let file = OpenOptions::new()
             .read(true)
             .append(true)
@@ -163,7 +163,7 @@ impl TraceRecorder {
         Ok(file)
     }
 
-    pub(crate) fn append_locked(
+    pub(super) fn append_locked(
         &self,
         mut file: &File,
         mut at: SystemTime,
@@ -242,7 +242,7 @@ fn read_at(file: &File, start: u64, end: u64) -> io::Result<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ProbeTimes;
+    use crate::recording::ProbeTimes;
 
     fn samples() -> [PathSample; 3] {
         let times = ProbeTimes {
