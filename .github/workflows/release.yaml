@@ -17,6 +17,7 @@ jobs:
     timeout-minutes: 180
     permissions:
       contents: write
+      packages: write
     steps:
       - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
@@ -26,14 +27,21 @@ jobs:
         run: |
           rustup target add aarch64-unknown-linux-gnu
           sudo apt-get update
-          sudo apt-get install --yes gcc-aarch64-linux-gnu bc bison flex
+          sudo apt-get install --yes gcc-aarch64-linux-gnu bc bison flex podman
       - name: Build
         run: |
           cargo fetch --locked
-          dist/build "$RUNNER_TEMP/packages"
+          dist/build --registry "ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" "$RUNNER_TEMP/packages"
           dist/build --kernel "$RUNNER_TEMP/kernel"
           cat "$RUNNER_TEMP/kernel/SHA256SUMS" >> "$RUNNER_TEMP/packages/SHA256SUMS"
           rm "$RUNNER_TEMP/kernel/SHA256SUMS"
+      - name: Push the image
+        env:
+          TOKEN: ${{ github.token }}
+          REGISTRY_AUTH_FILE: ${{ runner.temp }}/registries.json
+        run: |
+          podman login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+          dist/push "$RUNNER_TEMP/packages"
       - name: Draft the release
         env:
           GH_TOKEN: ${{ github.token }}
