@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-type Json = dict[str, Any]
+Json = dict[str, Any]
 
 
 def clean_jaeger(answer: Json, begin: float) -> Json:
