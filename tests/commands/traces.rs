@@ -83,8 +83,8 @@ fn plan_reproduces_the_traces_and_stores_none_of_their_attributes() {
         );
     }
     let summary = expect_exit(folder, "import traces.jsonl --output shop.yaml", 0);
-    let expected = format!("traces: mean {mean:.1} ms, p95 {:.1} ms", times[142]);
-    assert!(summary.contains(&expected), "{summary}");
+    let expected = "5 round trips: web → recommend → catalogue → redis, web → cart → redis";
+    assert!(summary.contains(expected), "{summary}");
 
     let stored = fs::read_to_string(folder.join("run/inputs/traces.jsonl.gz")).unwrap();
     assert_eq!(
@@ -96,6 +96,106 @@ fn plan_reproduces_the_traces_and_stores_none_of_their_attributes() {
     expect_exit(folder, "run plan.yaml --output run --resume", 0);
     expect_exit(folder, "run run/plan.yaml --output again", 0);
     expect_exit(folder, "import traces.jsonl --output shop.yaml", 2);
+}
+
+/// The round trips are those that the applications of `experiments/other-software` take in a lab.
+#[test]
+fn recordings_of_other_software_predict_its_round_trips() {
+    let recordings =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("experiments/other-software/recordings");
+    for (application, pinned, estimated, real) in [
+        (
+            "hotrod",
+            "frontend: a, customer: a, driver: a, route: b",
+            4.0,
+            4.0,
+        ),
+        ("django", "admin: a, postgres: b", 7.0, 12.0),
+        ("express", "orders: a, redis: b, rabbitmq: a", 5.0, 5.0),
+        ("express", "orders: a, redis: a, rabbitmq: b", 0.0, 0.0),
+    ] {
+        let (folder, _) = folder();
+        let folder = folder.path();
+        for side in ["near", "far"] {
+            let recording = recordings.join(format!("{application}.{side}.json.gz"));
+            fs::copy(recording, folder.join(side)).unwrap();
+        }
+        fs::write(folder.join("far.csv"), ",a,b\na,0,50\nb,50,0\n").unwrap();
+
+        let stores = if application == "hotrod" {
+            ", mysql: a, redis: a"
+        } else {
+            ""
+        };
+        for (options, stores, expected) in [
+            ("", stores, estimated),
+            ("--delayed far --rtt 100ms", "", real),
+        ] {
+            let summary = expect_exit(
+                folder,
+                &format!("import near {options} -o app.yaml --force"),
+                0,
+            );
+            let [near, far] = ["zero.csv", "far.csv"].map(|matrix| {
+                let plan = (PLAN
+                    .replace("traces.jsonl.gz", "app.yaml")
+                    .replace("zero.csv", matrix))
+                .replace("redis: a", &format!("{pinned}{stores}"))
+                .replace("100/s", "5/s");
+                fs::write(folder.join("plan.yaml"), plan).unwrap();
+                let run = format!("run-{matrix}-{}", options.len());
+                let printed = expect_exit(folder, &format!("run plan.yaml --output {run}"), 0);
+                for text in [&summary, &printed] {
+                    let is_estimate =
+                        |line: &str| line.contains("an estimate") && line.contains("--delayed");
+                    assert_eq!(text.lines().any(is_estimate), options.is_empty(), "{text}");
+                }
+                metric(&folder.join(run), "meanTime")
+            });
+            let found = (far - near) / 100.0;
+            assert!(
+                (found - expected).abs() < 0.15,
+                "{application} {options}: {found}"
+            );
+        }
+
+        for wrong in ["near --rtt 100ms", "far --rtt 200ms"] {
+            let error = expect_exit(
+                folder,
+                &format!("import near --delayed {wrong} -o no.yaml"),
+                2,
+            );
+            assert!(
+                error.contains("was not in force") && !folder.join("no.yaml").exists(),
+                "{error}"
+            );
+        }
+    }
+}
+
+#[test]
+fn variants_are_drawn_and_reported_as_one_operation() {
+    let (folder, _) = folder();
+    let folder = folder.path();
+    let application = "apiVersion: longhaul/v1
+services: [{name: redis, cpu: 1, memory: 1}]
+requests:
+  get: {weight: 3, to: redis, time: 10ms}
+  get-2: {variantOf: get, to: redis, time: 50ms}
+  put: {to: redis, time: 900ms}
+";
+    fs::write(folder.join("traces.jsonl.gz"), application).unwrap();
+    fs::write(
+        folder.join("plan.yaml"),
+        PLAN.replace("100/s", "100/s, mix: {get: 1}"),
+    )
+    .unwrap();
+    expect_exit(folder, "run plan.yaml --output run", 0);
+
+    let mean = metric(&folder.join("run"), "meanTime");
+    assert!((mean - 20.0).abs() < 1.0, "{mean}");
+    let page = fs::read_to_string(folder.join("run/report.html")).unwrap();
+    assert!(page.contains(">put<") && !page.contains(">get-2<"));
 }
 
 #[test]

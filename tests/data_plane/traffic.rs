@@ -23,6 +23,7 @@ requests:
     requestBytes: 1001
     responseBytes: 7
     then: [{together: [{to: b, requestBytes: 100003, responseBytes: 70001}, {to: c, requestBytes: 11}]}, {to: c}]
+  trips: {weight: 0, to: a, then: [{together: [{to: b, roundTrips: 2.5}, {to: c, after: 1, roundTrips: 0}]}]}
 ";
 
 /// Request and response byte counts, keyed by caller and service.
@@ -180,6 +181,20 @@ fn outcomes(expected: &[(&str, u64, u64)]) -> Vec<(String, u64, u64)> {
         .iter()
         .map(|(name, good, failed)| ((*name).to_owned(), *good, *failed))
         .collect()
+}
+
+#[test]
+fn round_trips_and_followers_are_real_requests() {
+    let app = Application::start();
+    let mut stream = connect(app.proxy.address());
+    for _ in 0..4 {
+        assert_eq!(send(&mut stream, "GET", "trips", "\r\n"), 200);
+    }
+    wait_for(&app.proxy, "/traffic", |text| {
+        let rows: Vec<Value> = serde_json::from_str(text).unwrap();
+        let calls = |service| rows.iter().find(|row| row["service"] == service)?["calls"].as_u64();
+        [calls("b"), calls("c")] == [Some(10), Some(4)]
+    });
 }
 
 #[test]

@@ -276,7 +276,9 @@ const PREREQUISITES: [(&str, &str); 6] = [
             "cp '",
             env!("CARGO_MANIFEST_DIR"),
             "/experiments/traced-shop/traces.jsonl.gz' collector.jsonl.gz && ",
-            "zcat collector.jsonl.gz > traces.json && rm -f shop.yaml"
+            "zcat collector.jsonl.gz > traces.json && rm -f shop.yaml && for side in near far; do zcat '",
+            env!("CARGO_MANIFEST_DIR"),
+            "'/experiments/other-software/recordings/django.$side.json.gz > $side.json; done"
         ),
     ),
     (" ping.log", "ping -D -c 3 -i 0.2 127.0.0.1 > ping.log"),

@@ -585,6 +585,7 @@ subjects:
   - name: claims
     forms: {plain: {setup: *runs, settings: RUNS=one, samples: [RUNS=two, --output=out.md, --intro=abc.csv]}}
   - name: import
+    exempt: {--delayed --rtt: need a pair of recordings; see tests/commands/traces.rs}
     forms:
       plain:
         setup: sed s/cart/basket/ spans.json > other.json

@@ -67,6 +67,5 @@ pub mod search;
 pub mod session;
 pub mod time_scale;
 pub mod traces_file;
-pub mod traces_fit;
 pub mod trial_outcome;
 pub mod trials;

@@ -42,6 +42,14 @@ pub fn has_traces(path: &Path) -> bool {
 
 /// Derives an application from the traces in a file.
 pub fn import(path: &Path) -> Result<ImportedTraces, TraceError> {
+    read(path, |content| traces::import(content))
+}
+
+/// Passes the unpacked content of a file to `parse`.
+pub fn read<T>(
+    path: &Path,
+    parse: impl FnOnce(&mut dyn Read) -> Result<T, TraceError>,
+) -> Result<T, TraceError> {
     if path
         .metadata()
         .is_ok_and(|file| file.len() >= MAX_FILE_BYTES)
@@ -52,11 +60,11 @@ pub fn import(path: &Path) -> Result<ImportedTraces, TraceError> {
     let mut content = open(path)
         .map_err(|error| TraceError::Read(error.into()))?
         .take(MAX_FILE_BYTES);
-    let imported = traces::import(&mut content);
+    let parsed = parse(&mut content);
     if content.limit() == 0 {
         return Err(too_large());
     }
-    imported
+    parsed
 }
 
 /// Reads a file that a plan names. Traces are converted while they are read.

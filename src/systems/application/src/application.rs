@@ -15,6 +15,8 @@ pub struct Application {
     pub weights: Vec<u32>,
     /// Indices of the services that stay where they start.
     pub pinned: Vec<usize>,
+    /// True if round trips were derived from traces without being measured.
+    pub is_estimate: bool,
 }
 
 /// The times of the calls that have one, by the indices of the request kind and of the call.
@@ -41,6 +43,7 @@ impl From<ServiceGraph> for Application {
             times: CallTimes::new(),
             weights: vec![1; graph.requests.len()],
             pinned: Vec::new(),
+            is_estimate: false,
             graph,
         }
     }
@@ -61,21 +64,19 @@ impl Application {
             .collect()
     }
 
-    /// Returns the mean number of calls between services that a request causes.
-    pub fn calls_per_request(&self) -> f64 {
-        let kinds = self.graph.requests.iter().zip(self.mix());
-        kinds
-            .map(|(kind, share)| (kind.calls.len() - 1) as f64 * share)
-            .sum()
-    }
+    /// Returns the kind `operation` and its variants, with their shares of its requests.
+    pub fn variants(&self, operation: usize) -> Vec<(usize, f64)> {
+        let kinds = self.graph.requests.iter().enumerate();
+        let kinds =
+            kinds.filter(|(index, kind)| *index == operation || kind.variant_of == Some(operation));
+        let weights =
+            Vec::from_iter(kinds.map(|(index, _)| (index, f64::from(self.weights[index]))));
 
-    /// Returns the mean length of the longest sequence of such calls.
-    pub fn calls_in_a_row(&self) -> f64 {
-        let unit = Span::from_secs(1);
-        let delay = |caller: Option<usize>, _| caller.map_or(Span::ZERO, |_| unit);
-        let kinds = self.graph.requests.iter().zip(self.mix());
-        kinds
-            .map(|(kind, share)| kind.idle_time(delay, |_| Span::ZERO).as_secs_f64() * share)
-            .sum()
+        let sum: f64 = weights.iter().map(|(_, weight)| weight).sum();
+        if sum == 0.0 {
+            return vec![(operation, 1.0)];
+        }
+        let shares = weights.into_iter();
+        shares.map(|(kind, weight)| (kind, weight / sum)).collect()
     }
 }

@@ -14,6 +14,7 @@ use longhaul_core::yaml::{FromStrValue, Located, MAX_VALUES, OrderedMap, YamlLoc
 
 use super::application::CallTime;
 use super::request_kind::{MAX_CALLS, RequestKind, ServiceCall, check_name};
+use super::round_trips::RoundTrips;
 
 /// Maximum number of calls in a file after reusable steps (`parts`) are expanded. It equals the
 /// number of calls that a file could list explicitly.
@@ -52,6 +53,12 @@ pub(super) struct StepFields {
     cv: Option<f64>,
     /// Relative frequency of a kind of request; only on its first call. Default: 1.
     weight: Option<u32>,
+    /// Name of an earlier request, as part of which this one is reported; only on its first call.
+    variant_of: Option<String>,
+    /// Mean number of round trips between the caller and the service, from 0 to 1000. Default: 1.
+    round_trips: Option<f64>,
+    /// Position, from 1, of an earlier call in the same `together`, whose answer starts this one.
+    after: Option<usize>,
     /// Steps that the called service takes in order before it answers.
     then: Vec<Located<StepDocument>>,
     /// Steps that run in parallel.
@@ -142,8 +149,17 @@ impl<'a> CallTreeBuilder<'a> {
         &mut self,
         name: &Located<String>,
         document: &'a Located<StepDocument>,
+        earlier: &[RequestKind],
     ) -> Result<BuiltRequest, LocatedError> {
         check_name(name)?;
+        refuse_after(document)?;
+        let fields = document.value.fields();
+        let variant_of = fields.and_then(|it| it.variant_of.as_ref()).map(|name| {
+            let is_operation = |kind: &RequestKind| kind.name == *name && kind.variant_of.is_none();
+            let message = "`variantOf` must name an earlier request that is no variant itself";
+            (earlier.iter().position(is_operation))
+                .ok_or_else(|| (document.spot, message.to_owned()))
+        });
         let steps = self.expand(document)?;
         let (calls, times) = self.take();
         let is_one = matches!(steps.as_slice(), [step] if step.len() == 1);
@@ -152,13 +168,18 @@ impl<'a> CallTreeBuilder<'a> {
                 only in the calls that follow it";
             return Err((document.spot, message.to_owned()));
         }
+        if calls[0].round_trips != RoundTrips::ONE {
+            let message = "`roundTrips` applies only to calls between services; remove it here";
+            return Err((document.spot, message.to_owned()));
+        }
         Ok(BuiltRequest {
             kind: RequestKind {
                 name: name.value.clone(),
+                variant_of: variant_of.transpose()?,
                 calls,
             },
             times,
-            weight: document.value.weight().unwrap_or(1),
+            weight: fields.and_then(|it| it.weight).unwrap_or(1),
         })
     }
 
@@ -170,12 +191,10 @@ impl<'a> CallTreeBuilder<'a> {
         )
     }
 
-    /// Like [`Self::expand`], for a step that does not start a request.
+    /// Like [`Self::expand`], for a step that neither starts a request nor is in `together`.
     fn steps(&mut self, step: &'a Located<StepDocument>) -> Result<Vec<Vec<usize>>, LocatedError> {
-        if step.value.weight().is_some() {
-            let message = "`weight` applies only to an entry of `requests`; move it there";
-            return Err((step.spot, message.to_owned()));
-        }
+        refuse_request_fields(step)?;
+        refuse_after(step)?;
         self.expand(step)
     }
 
@@ -194,6 +213,10 @@ impl<'a> CallTreeBuilder<'a> {
         }
         if fields.to.is_none() && (fields.time.is_some() || fields.cv.is_some()) {
             let message = "`time` and `cv` apply only to a call with `to`";
+            return Err((location, message.to_owned()));
+        }
+        if fields.to.is_none() && fields.round_trips.is_some() {
+            let message = "`roundTrips` applies only to a call with `to`";
             return Err((location, message.to_owned()));
         }
         let mut steps = Vec::new();
@@ -225,17 +248,30 @@ impl<'a> CallTreeBuilder<'a> {
         &mut self,
         steps: &'a [Located<StepDocument>],
     ) -> Result<Vec<usize>, LocatedError> {
-        let mut indices = Vec::new();
+        let mut first = Vec::new();
+        let mut entries: Vec<Vec<usize>> = Vec::new();
         for step in steps {
-            if let StepDocument::Fields(fields) = &step.value
-                && !fields.together.is_empty()
-            {
+            let fields = step.value.fields();
+            if fields.is_some_and(|fields| !fields.together.is_empty()) {
                 let message = "`together` cannot be nested; put all these calls in one list";
                 return Err((step.spot, message.to_owned()));
             }
-            indices.extend(self.steps(step)?.into_iter().flatten());
+            refuse_request_fields(step)?;
+
+            let indices = self.expand(step)?.concat();
+            let after = fields.and_then(|fields| fields.after);
+            match after.map(|position| entries.get(position.wrapping_sub(1)).map(Vec::as_slice)) {
+                None => first.extend(&indices),
+                Some(Some(&[earlier])) => self.calls[earlier].followers.extend(&indices),
+                Some(_) => {
+                    let message =
+                        "`after` must be the position of an earlier single call in this list";
+                    return Err((step.spot, message.to_owned()));
+                }
+            }
+            entries.push(indices);
         }
-        Ok(indices)
+        Ok(first)
     }
 
     fn part(
@@ -306,12 +342,17 @@ impl<'a> CallTreeBuilder<'a> {
                 format!("all requests and parts together may have at most {MAX_TOTAL_CALLS} calls"),
             ));
         }
+        let round_trips = fields.round_trips.unwrap_or(1.0);
+        if !(0.0..=RoundTrips::MAX).contains(&round_trips) {
+            let message = format!("`roundTrips` must be from 0 to {}", RoundTrips::MAX);
+            return Err((location, message));
+        }
         self.times.push(fields.call_time(location)?);
         self.calls.push(ServiceCall {
-            to: *service,
             request_bytes: fields.request_bytes,
             response_bytes: fields.response_bytes,
-            steps: Vec::new(),
+            round_trips: RoundTrips::nearest(round_trips),
+            ..ServiceCall::new(*service)
         });
         for step in &fields.then {
             let steps = self.steps(step)?;
@@ -322,12 +363,30 @@ impl<'a> CallTreeBuilder<'a> {
 }
 
 impl StepDocument {
-    fn weight(&self) -> Option<u32> {
+    fn fields(&self) -> Option<&StepFields> {
         match self {
             Self::Part(_) => None,
-            Self::Fields(fields) => fields.weight,
+            Self::Fields(fields) => Some(fields),
         }
     }
+}
+
+fn refuse_request_fields(step: &Located<StepDocument>) -> Result<(), LocatedError> {
+    let field = match step.value.fields() {
+        Some(fields) if fields.weight.is_some() => "weight",
+        Some(fields) if fields.variant_of.is_some() => "variantOf",
+        _ => return Ok(()),
+    };
+    let message = format!("`{field}` applies only to an entry of `requests`; move it there");
+    Err((step.spot, message))
+}
+
+fn refuse_after(step: &Located<StepDocument>) -> Result<(), LocatedError> {
+    if step.value.fields().is_none_or(|it| it.after.is_none()) {
+        return Ok(());
+    }
+    let message = "`after` applies only inside `together`; remove it here";
+    Err((step.spot, message.to_owned()))
 }
 
 impl StepFields {

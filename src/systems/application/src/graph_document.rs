@@ -42,6 +42,9 @@ struct GraphDocument {
     /// Version of the format: `longhaul/v1`. Optional inside a plan.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     api_version: Located<String>,
+    /// Whether the round trips are estimates from one recording, which predictions then say.
+    #[serde(default)]
+    estimated: bool,
     /// Services with the resources that they request.
     services: Located<Vec<ServiceDocument>>,
     /// Traffic between services. Defaults to the traffic caused by `weight` requests of each kind.
@@ -151,7 +154,7 @@ impl Application {
         let mut times = CallTimes::new();
         let mut weights = Vec::new();
         for (kind, (name, step)) in document.requests.0.iter().enumerate() {
-            let built = builder.request(name, step)?;
+            let built = builder.request(name, step, &requests)?;
             let calls = built.times.into_iter().enumerate();
             times.extend(calls.filter_map(|(index, time)| Some(((kind, index), time?))));
             requests.push(built.kind);
@@ -185,6 +188,7 @@ impl Application {
             times,
             weights,
             pinned: pinned.collect(),
+            is_estimate: document.estimated,
         })
     }
 }
@@ -225,8 +229,7 @@ pub(crate) fn derive_edges(requests: &[RequestKind], weights: &[u32]) -> Vec<Edg
     for (kind, weight) in requests.iter().zip(weights) {
         let weight = u64::from(*weight);
         for call in &kind.calls {
-            for inner in call.steps.iter().flatten() {
-                let inner = &kind.calls[*inner];
+            for inner in kind.inner_calls(call) {
                 let traffic = sums.entry((call.to, inner.to)).or_default();
                 let add = |sum: u64, bytes| sum.saturating_add(weight * u64::from(bytes));
                 traffic.calls += weight;

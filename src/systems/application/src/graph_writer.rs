@@ -1,9 +1,11 @@
 //! Writes an [`Application`] in the format of a service graph file.
 
+use std::collections::BTreeMap;
+
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 
-use super::application::Application;
+use super::{Application, RoundTrips};
 use longhaul_core::yaml::{self, FlowMap};
 
 impl Application {
@@ -19,6 +21,7 @@ impl Application {
         });
         let text = yaml::to_string(&Document {
             api_version: "longhaul/v1",
+            estimated: self.is_estimate,
             services: services.map(FlowMap).collect(),
             requests: Requests(self),
         });
@@ -30,6 +33,8 @@ impl Application {
 #[serde(rename_all = "camelCase")]
 struct Document<'a> {
     api_version: &'a str,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    estimated: bool,
     services: Vec<FlowMap<Service<'a>>>,
     requests: Requests<'a>,
 }
@@ -54,6 +59,7 @@ impl Serialize for Requests<'_> {
                 application: self.0,
                 kind,
                 index: 0,
+                after: None,
             };
             (&request.name, first)
         }))
@@ -66,6 +72,8 @@ struct Call<'a> {
     application: &'a Application,
     kind: usize,
     index: usize,
+    /// The position, from 1, of the call that this one follows in its step.
+    after: Option<usize>,
 }
 
 #[derive(Serialize)]
@@ -77,15 +85,31 @@ enum Step<'a> {
 }
 
 impl<'a> Call<'a> {
-    /// Returns the step that makes the calls with these `indices` at once.
-    fn step(self, indices: &[usize]) -> Step<'a> {
-        let calls = &self.application.graph.requests[self.kind].calls;
-        match *indices {
-            [index] if calls[index].steps.is_empty() => Step::Last(FlowMap(Self { index, ..self })),
-            [index] => Step::Calling(Self { index, ..self }),
-            _ => Step::Parallel {
-                together: indices.chunks(1).map(|one| self.step(one)).collect(),
-            },
+    /// Returns the step that starts with the calls `first`.
+    fn step(self, first: &[usize]) -> Step<'a> {
+        let kind = &self.application.graph.requests[self.kind];
+        let members = kind.with_followers(first);
+        let positions = members.iter().zip(1..).flat_map(|(member, position)| {
+            let followers = kind.calls[*member].followers.iter();
+            followers.map(move |follower| (*follower, position))
+        });
+        let positions = BTreeMap::from_iter(positions);
+
+        let mut together = Vec::from_iter(members.into_iter().map(|index| {
+            let call = Self {
+                index,
+                after: positions.get(&index).copied(),
+                ..self
+            };
+            if kind.calls[index].steps.is_empty() {
+                Step::Last(FlowMap(call))
+            } else {
+                Step::Calling(call)
+            }
+        }));
+        match together.len() {
+            1 => together.remove(0),
+            _ => Step::Parallel { together },
         }
     }
 }
@@ -96,9 +120,18 @@ impl Serialize for Call<'_> {
         let call = &graph.requests[self.kind].calls[self.index];
         let mut map = serializer.serialize_map(None)?;
         if self.index == 0 {
+            if let Some(first) = graph.requests[self.kind].variant_of {
+                map.serialize_entry("variantOf", &graph.requests[first].name)?;
+            }
             map.serialize_entry("weight", &self.application.weights[self.kind])?;
         }
         map.serialize_entry("to", &graph.services[call.to].name)?;
+        if let Some(position) = self.after {
+            map.serialize_entry("after", &position)?;
+        }
+        if call.round_trips != RoundTrips::ONE {
+            map.serialize_entry("roundTrips", &call.round_trips.as_f64())?;
+        }
         if let Some(time) = self.application.times.get(&(self.kind, self.index)) {
             map.serialize_entry("time", &time.mean.to_string())?;
             if time.cv > 0.0 {
@@ -140,10 +173,16 @@ requests:
     cv: 0.25
     then:
       - together: [{to: "no", time: 80us}, {to: "x: [y]", then: [{to: a, requestBytes: 9}]}]
+      - together: [{to: a, times: 2}, {to: "no"}, {to: a, after: 2, roundTrips: 0.5}]
       - {to: "no", responseBytes: 5, times: 2}
+  get-2: {variantOf: get, to: a}
 "#;
         let application = Application::parse("a.yaml", text.as_bytes()).unwrap();
-        assert_eq!(application.weights, [0, 7]);
+        assert_eq!(application.weights, [0, 7, 1]);
+        assert_eq!(
+            application.graph.operations(),
+            (vec!["1e3", "get"], vec![0, 1, 1])
+        );
         assert_eq!(application.pinned_names(), ["no"]);
         assert_eq!(application.times.len(), 2);
 

@@ -21,13 +21,17 @@ mod call_traffic;
 mod call_tree_builder;
 mod graph_document;
 mod graph_writer;
+mod longest_chain;
 mod mubench;
 mod request_kind;
+mod round_trips;
 mod service_graph;
 pub mod traces;
 
 pub use application::{Application, CallTime, CallTimes};
 pub use call_traffic::{CallTraffic, HTTP_HEADER_BYTES};
 pub use graph_document::GraphError;
+pub use longest_chain::LongestChain;
 pub use request_kind::{RequestKind, ServiceCall};
+pub use round_trips::RoundTrips;
 pub use service_graph::{GraphService, KILOBYTE, ServiceGraph};

@@ -234,6 +234,7 @@ impl WorkModelReader<'_> {
             let mut calls = Vec::new();
             self.call(index, &mut calls, &mut Vec::new())?;
             kinds.push(RequestKind {
+                variant_of: None,
                 name: service.name.clone(),
                 calls,
             });
@@ -261,10 +262,8 @@ impl WorkModelReader<'_> {
             return Err((model.spot, message));
         }
         calls.push(ServiceCall {
-            to,
-            request_bytes: 0,
             response_bytes: self.sizes[to],
-            steps: Vec::new(),
+            ..ServiceCall::new(to)
         });
         open.push(to);
         let groups: Vec<_> = model

@@ -4,12 +4,16 @@ use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::Span;
 use longhaul_core::yaml::{Located, YamlLocation};
 
+use crate::RoundTrips;
+
 /// Maximum number of calls per request.
 pub(super) const MAX_CALLS: usize = 1_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RequestKind {
     pub name: String,
+    /// Index of the earlier kind under whose name this one is reported. Both are one *operation*.
+    pub variant_of: Option<usize>,
     /// All calls in pre-order. The first one is the client's.
     pub calls: Vec<ServiceCall>,
 }
@@ -23,9 +27,26 @@ pub struct ServiceCall {
     pub request_bytes: u32,
     /// Response size in bytes.
     pub response_bytes: u32,
+    pub round_trips: RoundTrips,
     /// The calls that the service makes before it answers: sequential steps, each with the indices
-    /// of its parallel calls.
+    /// of the calls that start it. A step ends when these and their followers are answered.
     pub steps: Vec<Vec<usize>>,
+    /// The calls of the same step that start when this one is answered.
+    pub followers: Vec<usize>,
+}
+
+impl ServiceCall {
+    /// Returns a call of one round trip, without sizes or further calls.
+    pub const fn new(to: usize) -> Self {
+        Self {
+            to,
+            request_bytes: 0,
+            response_bytes: 0,
+            round_trips: RoundTrips::ONE,
+            steps: Vec::new(),
+            followers: Vec::new(),
+        }
+    }
 }
 
 type LocatedError = (YamlLocation, String);
@@ -43,21 +64,46 @@ impl RequestKind {
         // Iterate in reverse, so that nested calls are computed before their callers.
         let mut took = vec![Span::ZERO; self.calls.len()];
         for (index, call) in self.calls.iter().enumerate().rev() {
-            took[index] = call
-                .steps
-                .iter()
-                .map(|step| {
-                    step.iter()
-                        .map(|inner| took[*inner] + delays(Some(call.to), self.calls[*inner].to))
-                        .max()
-                        .unwrap_or_default()
-                })
-                .fold(works(call.to), |sum, step| sum + step);
+            took[index] = works(call.to);
+            for step in &call.steps {
+                for member in self.with_followers(step).into_iter().rev() {
+                    let inner = &self.calls[member];
+                    let network = inner.round_trips.of(delays(Some(call.to), inner.to));
+                    took[member] = took[member] + network + latest(&took, &inner.followers);
+                }
+                took[index] = took[index] + latest(&took, step);
+            }
         }
         self.calls
             .first()
             .map_or(Span::ZERO, |first| took[0] + delays(None, first.to))
     }
+
+    /// Returns all calls of the step that starts with `first`, in ascending order.
+    pub(crate) fn with_followers(&self, first: &[usize]) -> Vec<usize> {
+        let mut members = first.to_vec();
+        let mut next = 0;
+        while let Some(&member) = members.get(next) {
+            members.extend(&self.calls[member].followers);
+            next += 1;
+        }
+        members.sort_unstable();
+        members
+    }
+
+    /// Returns the calls that the service of `call` makes for it.
+    pub fn inner_calls<'a>(
+        &'a self,
+        call: &'a ServiceCall,
+    ) -> impl Iterator<Item = &'a ServiceCall> {
+        let members = call.steps.iter().flat_map(|step| self.with_followers(step));
+        members.map(|index| &self.calls[index])
+    }
+}
+
+fn latest(times: &[Span], indices: &[usize]) -> Span {
+    let times = indices.iter().map(|index| times[*index]);
+    times.max().unwrap_or_default()
 }
 
 /// Checks that a name can be used verbatim in an HTTP header.
@@ -131,6 +177,36 @@ requests:
                 .iter()
                 .all(|wrong| graph.call(wrong).is_none())
         );
+    }
+
+    #[test]
+    fn followers_and_round_trips_lengthen_a_step() {
+        let text = GRAPH.replace(
+            "{to: c}]\n",
+            "{to: c}, {to: b, after: 2, roundTrips: 2.5}]\n",
+        );
+        let second = Span::from_secs(1);
+        let time = graph(&text).unwrap().requests[0].idle_time(|_, _| second, |_| Span::ZERO);
+        assert_eq!(time, Span::from_millis(5_500));
+
+        for (from, to, error) in [
+            ("after: 2", "after: 3", "an earlier single call"),
+            ("responseBytes: 7", "after: 1", "only inside `together`"),
+            ("2.5", "-1", "from 0 to 1000"),
+            (
+                "    to: a",
+                "    roundTrips: 2\n    to: a",
+                "between services",
+            ),
+            (
+                "    to: a",
+                "    variantOf: post\n    to: a",
+                "an earlier request",
+            ),
+        ] {
+            let found = graph(&text.replacen(from, to, 1)).unwrap_err();
+            assert!(found.contains(error), "{found}");
+        }
     }
 
     #[test]

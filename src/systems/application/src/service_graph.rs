@@ -38,6 +38,16 @@ impl ServiceGraph {
         (index < self.requests[kind].calls.len()).then_some((kind, index))
     }
 
+    /// Returns the names of the operations, and for each kind of request the index of its operation.
+    pub fn operations(&self) -> (Vec<&str>, Vec<usize>) {
+        let (mut names, mut indices) = (Vec::new(), Vec::new());
+        for kind in &self.requests {
+            indices.push(kind.variant_of.map_or(names.len(), |first| indices[first]));
+            names.extend(kind.variant_of.is_none().then_some(kind.name.as_str()));
+        }
+        (names, indices)
+    }
+
     pub fn calls(&self) -> usize {
         self.edges.len()
     }

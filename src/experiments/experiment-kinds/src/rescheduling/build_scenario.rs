@@ -217,6 +217,7 @@ fn without_events(
         layout: ServiceLayout::default(),
         load_test: LoadTest::default(),
         is_in_cluster: false,
+        is_estimate: application.is_estimate,
         duration,
         warm_up,
         file: file.to_string_lossy().into_owned(),
@@ -265,7 +266,7 @@ pub(super) fn load(
         source,
         mix: match &document.mix {
             None => application.mix(),
-            Some(at) => mix(at, graph)?,
+            Some(at) => mix(at, application)?,
         },
     })
 }
@@ -295,16 +296,16 @@ fn traced(
 }
 
 /// Normalizes the weights of the request kinds into fractions that sum to 1.
-fn mix(at: &Located<OrderedMap<f64>>, graph: &ServiceGraph) -> Result<Vec<f64>, LocatedPlanError> {
-    let kinds: Vec<&str> = graph
-        .requests
-        .iter()
-        .map(|kind| kind.name.as_str())
-        .collect();
+fn mix(
+    at: &Located<OrderedMap<f64>>,
+    application: &Application,
+) -> Result<Vec<f64>, LocatedPlanError> {
+    let graph = &application.graph;
+    let kinds = &graph.requests;
     let mut mix = vec![0.0; kinds.len()];
     for (name, weight) in &at.value.0 {
-        let Some(kind) = kinds.iter().position(|kind| *kind == name.value) else {
-            let known = format!("; expected one of {}", kinds.join(", "));
+        let Some(kind) = kinds.iter().position(|kind| kind.name == name.value) else {
+            let known = format!("; expected one of {}", graph.operations().0.join(", "));
             return Err(unknown(name.spot, "request type", &name.value, known));
         };
         if !(0.0..=1e6).contains(weight) {
@@ -315,7 +316,9 @@ fn mix(at: &Located<OrderedMap<f64>>, graph: &ServiceGraph) -> Result<Vec<f64>, 
                 "from 0 to 1000000",
             ));
         }
-        mix[kind] = *weight;
+        for (variant, share) in application.variants(kind) {
+            mix[variant] += weight * share;
+        }
     }
     let sum: f64 = mix.iter().sum();
     if sum <= 0.0 {

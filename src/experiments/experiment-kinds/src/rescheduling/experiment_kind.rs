@@ -102,12 +102,14 @@ impl Scenario for ReschedulingScenario {
             warm_up: self.warm_up,
             target: self.trigger.rule.target,
             window: self.trigger.window,
-            requests: self
-                .application
-                .requests
-                .iter()
-                .map(|kind| kind.name.clone())
-                .collect(),
+            requests: Vec::from_iter(
+                self.application
+                    .operations()
+                    .0
+                    .into_iter()
+                    .map(str::to_owned),
+            ),
+            is_estimate: self.is_estimate,
             changes: self.path_changes().collect(),
         };
         ReportParameters::new(NAME, parameters)
@@ -152,4 +154,7 @@ pub(super) struct ReschedulingReportParameters {
     pub(super) requests: Vec<String>,
     /// Times at which delays change.
     pub(super) changes: Vec<Moment>,
+    /// True if the application's round trips are not measured.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_estimate: bool,
 }

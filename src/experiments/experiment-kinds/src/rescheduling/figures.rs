@@ -20,6 +20,8 @@ const CAVEAT: &str = "In simulation, each service has its own cores, so only nod
     prevents placing all services on one node. A call costs only the network delay, its transfer time \
     on a path with a rate, and the processing time of the services.";
 
+const ESTIMATE: &str = "this is an estimate; calibrate it with `longhaul import --delayed`";
+
 impl KindReportSections for ReschedulingReportParameters {
     fn headlines(&self) -> Vec<&str> {
         vec!["meanTime", "onTarget", "good", "moves"]
@@ -59,6 +61,10 @@ impl KindReportSections for ReschedulingReportParameters {
 
     fn caveat(&self) -> Option<&'static str> {
         Some(CAVEAT)
+    }
+
+    fn reservation(&self) -> Option<&'static str> {
+        self.is_estimate.then_some(ESTIMATE)
     }
 
     fn by_request(&self) -> Option<PerRequestMetrics<'_>> {

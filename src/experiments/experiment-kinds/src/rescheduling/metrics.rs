@@ -235,6 +235,11 @@ impl RequestStats {
     ) -> TrialOutcome {
         let begin = Moment::START + plan.warm_up;
         self.finished.retain(|finished| finished.sent >= begin);
+        // From here on, a kind is an operation.
+        let (_, operations) = plan.application.operations();
+        for finished in &mut self.finished {
+            finished.kind = operations[finished.kind];
+        }
         self.finished
             .sort_by_key(|finished| (finished.sent, finished.kind));
         let (sum, times) = self.summed(None);
@@ -324,11 +329,7 @@ impl RequestStats {
 const SECOND: u64 = 1_000_000_000;
 
 fn names(plan: &ReschedulingScenario) -> impl Iterator<Item = (usize, &str)> {
-    plan.application
-        .requests
-        .iter()
-        .map(|kind| kind.name.as_str())
-        .enumerate()
+    (plan.application.operations().0.into_iter()).enumerate()
 }
 
 /// Returns the request totals, grouped by the second in which requests were sent and by request
@@ -338,7 +339,7 @@ fn totals_by_second<'a>(
     requests: impl IntoIterator<Item = &'a FinishedRequest>,
 ) -> Vec<Vec<RequestTotals>> {
     let count = usize::try_from(plan.duration.as_nanos().div_ceil(SECOND)).unwrap_or(usize::MAX);
-    let mut seconds = vec![vec![RequestTotals::default(); plan.application.requests.len()]; count];
+    let mut seconds = vec![vec![RequestTotals::default(); names(plan).count()]; count];
     for request in requests {
         let second = usize::try_from(request.sent.as_nanos() / SECOND).unwrap_or(usize::MAX);
         if let Some(kinds) = seconds.get_mut(second) {
@@ -432,9 +433,10 @@ fn decision(happened: &[HistoryEntry]) -> Option<f64> {
 }
 
 fn second_table(plan: &ReschedulingScenario, seconds: &[Vec<RequestTotals>]) -> ResultTable {
+    let (names, _) = plan.application.operations();
     let mut rows = Vec::new();
     for (second, kinds) in seconds.iter().enumerate() {
-        for ((_, name), sum) in names(plan).zip(kinds) {
+        for (&name, sum) in names.iter().zip(kinds) {
             rows.push(PerSecondRow {
                 second,
                 request: name.to_owned(),

@@ -72,6 +72,8 @@ pub struct ReschedulingScenario {
     pub(crate) is_in_cluster: bool,
     /// Times that calls take after their processing, without a core.
     pub(crate) call_times: CallTimes,
+    /// True if the application's round trips are not measured.
+    pub(crate) is_estimate: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]

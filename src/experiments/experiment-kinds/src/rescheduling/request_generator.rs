@@ -1,6 +1,8 @@
 //! [`RequestGenerator`]: generates send times and request kinds, identically in simulation and on
 //! testbeds.
 
+use std::collections::BTreeMap;
+
 use rand_chacha::ChaCha8Rng;
 
 use longhaul_core::units::Moment;
@@ -12,6 +14,8 @@ use super::{Load, RequestSource, ReschedulingScenario};
 #[derive(Debug)]
 pub(super) struct RequestGenerator<'a> {
     load: &'a Load,
+    /// The kinds of each operation that has variants, and their shares.
+    variants: BTreeMap<usize, (Vec<usize>, Vec<f64>)>,
     /// The next send time, or the next index in the trace.
     next: GeneratorState,
     end: Moment,
@@ -36,8 +40,19 @@ impl<'a> RequestGenerator<'a> {
             }
             RequestSource::Traced { .. } => GeneratorState::Traced(0),
         };
+        let mut variants = BTreeMap::new();
+        for (index, kind) in plan.application.requests.iter().enumerate() {
+            if let Some(first) = kind.variant_of {
+                let alone = || (vec![first], vec![load.mix[first]]);
+                variants
+                    .entry(first)
+                    .or_insert_with(alone)
+                    .extend([(index, load.mix[index])]);
+            }
+        }
         Self {
             load,
+            variants,
             next,
             end: Moment::START + plan.duration,
             arrivals,
@@ -68,7 +83,14 @@ impl Iterator for RequestGenerator<'_> {
 
     fn next(&mut self) -> Option<Self::Item> {
         let (at, kind) = self.departure()?;
-        let kind = kind.unwrap_or_else(|| drawn(&self.load.mix, unit_interval(&mut self.kinds)));
+        let kind = match kind.map(|kind| (kind, self.variants.get(&kind))) {
+            None => drawn(&self.load.mix, unit_interval(&mut self.kinds)),
+            Some((kind, None)) => kind,
+            Some((_, Some((kinds, shares)))) => {
+                let sum: f64 = shares.iter().sum();
+                kinds[drawn(shares, sum * unit_interval(&mut self.kinds))]
+            }
+        };
         (at < self.end).then_some((at, kind))
     }
 }

@@ -88,12 +88,16 @@ impl ReschedulingScenario {
     }
 
     pub(super) fn describe_requests(&self) -> String {
-        let mut mix = Vec::new();
-        for (kind, share) in self.application.requests.iter().zip(&self.load.mix) {
-            if *share > 0.0 {
-                mix.push(format!("{:.0} % {}", share * 100.0, kind.name));
-            }
+        let (names, operations) = self.application.operations();
+        let mut shares = vec![0.0; names.len()];
+        for (operation, share) in operations.into_iter().zip(&self.load.mix) {
+            shares[operation] += share;
         }
+        let mix = names
+            .into_iter()
+            .zip(shares)
+            .filter(|(_, share)| *share > 0.0);
+        let mix = Vec::from_iter(mix.map(|(name, share)| format!("{:.0} % {name}", share * 100.0)));
         let mix = mix.join(", ");
         match &self.load.source {
             RequestSource::Drawn(profile) => format!("{}: {mix}", describe_profile(profile)),

@@ -33,7 +33,7 @@ use super::request_generator::RequestGenerator;
 use super::rescheduler::LoadCounters;
 use super::service_times::ServiceTimeHistogram;
 use super::trial_driver::{PlacementDecider, RunningApplication, TrialDriver};
-use longhaul_application::HTTP_HEADER_BYTES;
+use longhaul_application::{HTTP_HEADER_BYTES, RoundTrips};
 use longhaul_dataplane::workload::ServiceTime;
 use longhaul_experiment::kind_traits::{SimulationResult, Trial, TrialClock, TrialError};
 
@@ -307,12 +307,21 @@ impl<'a> SimulatedApplication<'a> {
                 SimulationEvent::Answered(number),
             ),
         };
+        if sizes.round_trips == RoundTrips::ZERO {
+            self.queue.at(now, next);
+            return;
+        }
+        // A call of less than one round trip takes that share of each way.
+        let share = sizes.round_trips.min(RoundTrips::ONE);
+        let way = Span::from_nanos(self.network.delay(from, to).as_nanos());
+        let further = sizes.round_trips.beyond_first().of(way);
         self.loss.note_message((from, to), bytes);
         if let SendOutcome::Takes(time) = self.network.pass(now, from, to) {
             let transfer = self
                 .rates
                 .send(now, (from, to), u64::from(bytes) + HTTP_HEADER_BYTES);
-            self.queue.at(now + transfer + time, next);
+            self.queue
+                .at(now + transfer + share.of(time) + further, next);
             return;
         }
         let again = now + self.network.retransmit_after(from, to, losses + 1);
@@ -353,8 +362,13 @@ impl<'a> SimulatedApplication<'a> {
         if let Some(parent) = call.parent {
             let caller = self.instances[self.calls.all[parent].instance].service;
             self.count(&call, caller);
+            let kind = &self.plan.application.requests[self.requests.all[call.request].kind];
+            let followers = &kind.calls[call.index].followers;
+            for index in followers {
+                self.call(now, call.request, *index, Some(parent), call.from);
+            }
             let waiting = &mut self.calls.all[parent].waiting;
-            *waiting -= 1;
+            *waiting = *waiting + followers.len() - 1;
             if *waiting == 0 {
                 self.proceed(now, parent);
             }

@@ -169,6 +169,11 @@ pub trait KindReportSections: Debug + Send + Sync {
         None
     }
 
+    /// Returns a phrase that the answer must carry, as it rests on an assumption.
+    fn reservation(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Returns the conditions under which a metric's value means something.
     fn validity(&self, _metric: &str) -> MetricValidity {
         MetricValidity::ALWAYS

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use crate::traces_fit::TracesFit;
 use longhaul_application::traces::{self, ImportedTraces, TraceError};
 use longhaul_formats::{Place, ReadError};
 
@@ -21,11 +20,8 @@ pub(crate) fn file(
     })?;
 
     let omissions = &imported.omissions;
-    let left_out = (!omissions.is_empty()).then(|| format!("left out {omissions}"));
-    let warnings = left_out
-        .into_iter()
-        .chain(TracesFit::new(&imported).warning());
-    let mut lines: Vec<String> = warnings.map(|text| format!("{WARNING}{text}")).collect();
+    let warning = (!omissions.is_empty()).then(|| format!("{WARNING}left out {omissions}"));
+    let mut lines = Vec::from_iter(warning);
     lines.push(imported.to_yaml());
     Ok(lines.join("\n").into_bytes())
 }

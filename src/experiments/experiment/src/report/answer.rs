@@ -205,6 +205,10 @@ pub(super) fn closing_line(
     let claims: Vec<&JudgedClaim> = judged.iter().collect();
     let counts = (!claims.is_empty()).then(|| format!("claims: {}", verdict_counts(&claims)));
     let parts: Vec<String> = main.ranking().into_iter().chain(counts).collect();
+    let parts = match results.written().kind_sections().reservation() {
+        Some(phrase) if !parts.is_empty() => [parts, vec![phrase.to_owned()]].concat(),
+        _ => parts,
+    };
     (!parts.is_empty()).then(|| format!("{label}: {}", OneLine(parts.join("; "))))
 }
 

@@ -218,6 +218,7 @@ pub fn make(directory: &RunDirectory, description: &RunDescription) -> Result<Re
         summary.add_warning(&warning);
         notices.push(capital(&warning));
     }
+    notices.extend(results.written().kind_sections().reservation().map(capital));
     if failures.matter(&results) {
         page.sections.insert(0, failures.section());
         summary.add_failures(&failures.lines());

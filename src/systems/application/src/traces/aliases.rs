@@ -15,6 +15,11 @@ pub(super) fn resolve(table: &mut SpanTable) {
         .filter_map(|span| span.service)
         .map(|name| (names.text(name), name))
         .collect();
+    // A service that only its sidecar traces is called by the first label of that name.
+    let sidecars = table.spans.iter().filter(|span| span.is_proxy);
+    let sidecars: HashMap<&str, Name> = sidecars
+        .filter_map(|span| Some((names.text(span.service?).split('.').next()?, span.service?)))
+        .collect();
 
     for span in &mut table.spans {
         if span.is_proxy {
@@ -26,7 +31,9 @@ pub(super) fn resolve(table: &mut SpanTable) {
                 .peer
                 .filter(|peer| !services.contains_key(names.text(*peer)))
                 .or(Some(system)),
-            None => service_of(span.peer, &services, names).or(span.peer),
+            None => service_of(span.peer, &services, names)
+                .or_else(|| service_of(span.peer, &sidecars, names))
+                .or(span.peer),
         };
     }
 }

@@ -1,7 +1,8 @@
-//! The few attributes that name a service or a span's kind. All others are dropped when read.
+//! The few attributes that name a service or describe a call. All others are dropped when read.
 
 use std::net::IpAddr;
 
+use super::probes::{is_probe_agent, is_probe_path};
 use super::span_table::SpanKind;
 
 /// Keys whose value names the other end of a call, in order of preference.
@@ -16,12 +17,26 @@ const PEER_KEYS: [&str; 5] = [
 /// Keys whose value names the kind of a store, such as `redis`.
 const SYSTEM_KEYS: [&str; 4] = ["db.system.name", "db.system", "db.type", "messaging.system"];
 
+/// Keys whose value, in a server's span, is the port of its client.
+const PORT_KEYS: [&str; 5] = [
+    "network.peer.port",
+    "client.port",
+    "net.sock.peer.port",
+    "net.peer.port",
+    "peer.port",
+];
+
 #[derive(Debug, Default)]
 pub(super) struct Attributes {
     pub(super) service: Option<String>,
     pub(super) kind: SpanKind,
     pub(super) system: Option<String>,
     pub(super) is_proxy: bool,
+    pub(super) peer_port: Option<u16>,
+    pub(super) has_tls: bool,
+    /// The verdict of the user agent, which goes before that of the path.
+    has_probe_agent: Option<bool>,
+    has_probe_path: bool,
     /// The peer's name, with the position of its key in [`PEER_KEYS`].
     peer: Option<(usize, String)>,
 }
@@ -31,6 +46,11 @@ impl Attributes {
         self.peer.as_ref().map(|(_, name)| name.as_str())
     }
 
+    /// Returns `true` if a span with the name `operation` is a health check or a scrape.
+    pub(super) fn is_probe(&self, operation: &str) -> bool {
+        (self.has_probe_agent).unwrap_or_else(|| self.has_probe_path || is_probe_path(operation))
+    }
+
     fn add(&mut self, key: &str, value: &str) {
         if key == "service.name" {
             self.service = Some(value.to_owned());
@@ -38,6 +58,14 @@ impl Attributes {
             self.kind = SpanKind::from_name(value);
         } else if key == "component" {
             self.is_proxy = value == "proxy";
+        } else if ["http.url", "url.full", "http.scheme", "url.scheme"].contains(&key) {
+            self.has_tls |= value.starts_with("https");
+        } else if ["http.user_agent", "user_agent.original", "user_agent"].contains(&key) {
+            self.has_probe_agent = is_probe_agent(value);
+        } else if ["http.target", "http.path", "url.path"].contains(&key) {
+            self.has_probe_path = is_probe_path(value);
+        } else if PORT_KEYS.contains(&key) {
+            self.peer_port = self.peer_port.or(value.parse().ok());
         } else if SYSTEM_KEYS.contains(&key) {
             self.system = self.system.take().or(peer_name(value).map(str::to_owned));
         } else if let Some(rank) = PEER_KEYS.iter().position(|known| *known == key)
@@ -49,11 +77,11 @@ impl Attributes {
     }
 }
 
-impl<'a> FromIterator<(&'a str, &'a str)> for Attributes {
-    fn from_iter<I: IntoIterator<Item = (&'a str, &'a str)>>(pairs: I) -> Self {
+impl<'a, T: AsRef<str>> FromIterator<(&'a str, T)> for Attributes {
+    fn from_iter<I: IntoIterator<Item = (&'a str, T)>>(pairs: I) -> Self {
         let mut attributes = Self::default();
         for (key, value) in pairs {
-            attributes.add(key, value);
+            attributes.add(key, value.as_ref());
         }
         attributes
     }

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::attributes::Attributes;
-use super::json_values::{Id, Time};
+use super::json_values::{Id, Time, text_of};
 use super::span_table::{SpanTable, TraceSpan};
 
 #[derive(Default, Deserialize)]
@@ -75,7 +75,7 @@ impl From<Vec<Tag>> for Tags {
     fn from(tags: Vec<Tag>) -> Self {
         let texts = tags
             .iter()
-            .filter_map(|tag| Some((tag.key.as_str(), tag.value.as_str()?)));
+            .filter_map(|tag| Some((tag.key.as_str(), text_of(&tag.value)?)));
         Self(texts.collect())
     }
 }

@@ -16,6 +16,7 @@ use serde_json::error::Category;
 
 use super::TraceError;
 use super::jaeger::JaegerTrace;
+use super::names::Names;
 use super::otlp::ResourceSpans;
 use super::span_table::SpanTable;
 use super::zipkin::ZipkinSpan;
@@ -26,8 +27,12 @@ const MAX_MESSAGE_CHARS: usize = 200;
 /// Reads all spans. Fails as soon as there are more than `limit`.
 ///
 /// This is not generic, so that it is not compiled into crates that are optimised for size.
-pub(super) fn read(input: &mut dyn Read, limit: usize) -> Result<SpanTable, TraceError> {
-    let mut table = SpanTable::new(limit);
+pub(super) fn read(
+    input: &mut dyn Read,
+    limit: usize,
+    names: Names,
+) -> Result<SpanTable, TraceError> {
+    let mut table = SpanTable::new(limit, names);
     // The parser reads single bytes, which is fastest from this type.
     let input = io::BufReader::with_capacity(1 << 16, input);
     match read_documents(serde_json::Deserializer::from_reader(input), &mut table) {

@@ -1,10 +1,21 @@
-//! Identifiers and times, which exporters write in several ways.
+//! Identifiers, times and values, which exporters write in several ways.
 
+use std::borrow::Cow;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use serde::Deserialize;
+use serde_json::Value;
 
 use longhaul_core::units::{Moment, Span};
+
+/// Returns a string or a number as text.
+pub(super) fn text_of(value: &Value) -> Option<Cow<'_, str>> {
+    match value {
+        Value::String(text) => Some(text.into()),
+        Value::Number(number) => Some(number.to_string().into()),
+        _ => None,
+    }
+}
 
 /// The ID of a trace or span. It is zero if it is absent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]

@@ -14,7 +14,7 @@ const MAX_WORD_BYTES: usize = 32;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Name(u32);
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Names {
     indices: HashMap<String, Name>,
     texts: Vec<String>,
@@ -32,6 +32,11 @@ impl Names {
 
     pub(super) fn text(&self, name: Name) -> &str {
         &self.texts[name.0 as usize]
+    }
+
+    /// Returns the name of a request with this operation.
+    pub(super) fn of_request(&self, operation: Option<Name>) -> &str {
+        operation.map_or("request", |name| self.text(name))
     }
 }
 

@@ -1,29 +1,36 @@
 //! [`Omissions`]: what the traces contain and the application does not.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::call_tree::MAX_CALL_DEPTH;
-use super::request_shapes::MAX_TOTAL_CALLS;
 use crate::request_kind::MAX_CALLS;
 
 /// Number of operations that are named as examples.
 const EXAMPLES: usize = 3;
 
+/// Number of operations or services that a warning names.
+const MAX_NAMED: usize = 10;
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Omissions {
     /// Traces that lack a parent span or a finished root.
     pub(super) incomplete_traces: usize,
-    /// Traces that start with a message or consist of one query.
+    /// Traces that start with a message, or with a call that a service makes on its own.
     pub(super) background_traces: usize,
     pub(super) oversized_traces: usize,
-    /// Traces of the rarest kinds of request, for which the application has no room.
-    pub(super) rare_traces: usize,
+    /// Traces of health checks and scrapes.
+    pub(super) probe_traces: usize,
     pub(super) unawaited_spans: usize,
     /// Spans that seem to call a store without naming it, by the first word of their name.
     unnamed_peers: BTreeMap<String, usize>,
-    /// Groups of overlapping calls in which one call follows another.
-    pub(super) groups_with_sequences: usize,
+    /// Calls to stores that the delay did not slow down, and these stores.
+    pub(super) local_calls: usize,
+    pub(super) local_stores: BTreeSet<String>,
+    /// Operations with calls that the delayed recording lacks.
+    pub(super) unmeasured: BTreeSet<String>,
+    /// Services that wait for the network without any span of a call.
+    pub(super) unknown_waits: BTreeSet<String>,
 }
 
 impl Omissions {
@@ -32,8 +39,27 @@ impl Omissions {
         *self.unnamed_peers.entry(word.to_owned()).or_default() += 1;
     }
 
+    /// Returns `true` if no trace or span is left out.
     pub fn is_empty(&self) -> bool {
-        *self == Self::default()
+        self.phrases().is_empty()
+    }
+
+    /// Describes what a delayed recording could not measure.
+    pub fn unmeasured(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        if !self.unmeasured.is_empty() {
+            lines.push(format!(
+                "the delayed recording lacks these operations, or some of their calls: {}",
+                list(&self.unmeasured)
+            ));
+        }
+        if !self.unknown_waits.is_empty() {
+            lines.push(format!(
+                "{} waited for a peer that no span names; instrument its client",
+                list(&self.unknown_waits)
+            ));
+        }
+        lines
     }
 
     /// Returns a phrase for each kind of omission that occurred.
@@ -41,8 +67,11 @@ impl Omissions {
         let oversized = format!(
             "with over {MAX_CALLS} calls, calls nested over {MAX_CALL_DEPTH} deep, or a call of over 1h"
         );
-        let rare = format!("of rare kinds, as an application has at most {MAX_TOTAL_CALLS} calls");
         let unnamed = format!("to stores or hosts without a name{}", self.examples());
+        let local = format!(
+            "that the delay did not slow down, to {}",
+            list(&self.local_stores)
+        );
         let unnamed_count = self.unnamed_peers.values().sum();
 
         [
@@ -57,14 +86,10 @@ impl Omissions {
                 "of background work, such as consumers",
             ),
             (self.oversized_traces, "trace", &oversized),
-            (self.rare_traces, "trace", &rare),
+            (self.probe_traces, "trace", "of health checks and scrapes"),
             (self.unawaited_spans, "span", "that no request waits for"),
             (unnamed_count, "call", &unnamed),
-            (
-                self.groups_with_sequences,
-                "sequence",
-                "within parallel calls, which hide round trips",
-            ),
+            (self.local_calls, "call", &local),
         ]
         .into_iter()
         .filter(|(count, ..)| *count > 0)
@@ -90,6 +115,14 @@ impl Omissions {
         } else {
             format!(", such as {}", words.join(", "))
         }
+    }
+}
+
+fn list(names: &BTreeSet<String>) -> String {
+    let shown = Vec::from_iter(names.iter().take(MAX_NAMED).map(String::as_str)).join(", ");
+    match names.len().saturating_sub(MAX_NAMED) {
+        0 => shown,
+        others => format!("{shown} and {others} more"),
     }
 }
 

@@ -4,11 +4,12 @@
 //! types declare only the fields that are used.
 
 use serde::Deserialize;
+use serde_json::Value;
 
 use longhaul_core::units::{Moment, Span};
 
 use super::attributes::Attributes;
-use super::json_values::{Id, Time};
+use super::json_values::{Id, Time, text_of};
 use super::span_table::{SpanKind, SpanTable, TraceSpan};
 
 #[derive(Default, Deserialize)]
@@ -81,8 +82,13 @@ struct KeyValue {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct AnyValue {
-    #[serde(alias = "string_value")]
-    string_value: Option<String>,
+    #[serde(
+        default,
+        alias = "string_value",
+        alias = "intValue",
+        alias = "int_value"
+    )]
+    string_value: Value,
 }
 
 #[derive(Default, Deserialize)]
@@ -92,7 +98,7 @@ struct KeyValues(Attributes);
 impl From<Option<Vec<KeyValue>>> for KeyValues {
     fn from(pairs: Option<Vec<KeyValue>>) -> Self {
         let texts = pairs.iter().flatten().filter_map(|pair| {
-            let text = pair.value.as_ref()?.string_value.as_deref()?;
+            let text = text_of(&pair.value.as_ref()?.string_value)?;
             Some((pair.key.as_str(), text))
         });
         Self(texts.collect())

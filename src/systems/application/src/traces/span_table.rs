@@ -32,7 +32,10 @@ impl SpanKind {
 
 /// A span, or a part of one that its tracer reported separately.
 #[derive(Debug, Clone, Copy, Default)]
+#[allow(clippy::struct_excessive_bools)] // They are independent.
 pub(super) struct TraceSpan {
+    /// Position in the file. Tracers write spans as they end.
+    pub(super) position: u32,
     pub(super) trace: u128,
     pub(super) id: u64,
     pub(super) parent: Option<u64>,
@@ -45,6 +48,13 @@ pub(super) struct TraceSpan {
     pub(super) peer: Option<Name>,
     /// The kind of store at the other end.
     pub(super) system: Option<Name>,
+    /// True if the span names the host at the other end.
+    pub(super) has_host: bool,
+    pub(super) peer_port: Option<u16>,
+    pub(super) has_tls: bool,
+    pub(super) opens_connection: bool,
+    /// True for a health check or a scrape.
+    pub(super) is_probe: bool,
     /// True for a span of a service mesh.
     pub(super) is_proxy: bool,
     /// Time since the Unix epoch, on the clock of the span's own machine.
@@ -61,10 +71,10 @@ pub(super) struct SpanTable {
 }
 
 impl SpanTable {
-    pub(super) fn new(limit: usize) -> Self {
+    pub(super) fn new(limit: usize, names: Names) -> Self {
         Self {
             spans: Vec::new(),
-            names: Names::default(),
+            names,
             limit,
         }
     }
@@ -91,6 +101,11 @@ impl SpanTable {
             system: self
                 .names
                 .intern(attributes.system.as_deref().and_then(names::service)),
+            position: self.spans.len().try_into().unwrap_or(u32::MAX),
+            has_host: peer.or(attributes.peer()).is_some(),
+            peer_port: attributes.peer_port,
+            has_tls: attributes.has_tls,
+            is_probe: attributes.is_probe(operation),
             is_proxy: attributes.is_proxy,
             ..span
         });

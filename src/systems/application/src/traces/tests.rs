@@ -6,6 +6,8 @@ use serde_json::{Value, json};
 
 use super::*;
 
+mod round_trips;
+
 /// A span, with times in microseconds. IDs start at 1, and 0 is no parent.
 #[derive(Debug, Clone, Copy)]
 struct Row {
@@ -181,7 +183,7 @@ fn all_formats_give_the_same_application_without_attribute_values() {
         assert!(yaml.ends_with(&expected), "{yaml}");
         assert!(!yaml.contains(SECRET), "{yaml}");
         assert_eq!(found.application.pinned_names(), ["redis"]);
-        assert_eq!(found.response_times, [Span::from_millis(40); 2]);
+        assert_eq!((found.requests, found.mean_times), (2, vec![40.0]));
         assert_eq!(found.omissions, Omissions::default());
     }
 }
@@ -249,8 +251,9 @@ fn kinds_merge_orders_and_keep_their_weights() {
             .to_yaml()
             .contains("{to: ads, time: 10ms, cv: 0.2}")
     );
-    assert!((application.calls_per_request() - 11.0 / 3.0).abs() < 1e-9);
-    assert!((application.calls_in_a_row() - 8.0 / 3.0).abs() < 1e-9);
+    let chain = application.longest_chain(0);
+    assert_eq!(chain.to_string(), "web → cart → redis, web → pay ×0.7");
+    assert_eq!(application.graph.operations().0, ["get-cart"]);
 }
 
 #[test]
@@ -261,7 +264,6 @@ fn everything_that_is_left_out_is_counted() {
         row((12, 11), "mail", "server", (138, 299)),
         row((13, 8), "indexer", "consumer", (105, 106)),
         row((14, 10), "pay", "client", (69, 70)),
-        query((15, 2), "web", (112, 115)),
     ]);
     let found = imported(&jaeger(&[rows, SHOP[1..].to_vec()]));
     assert_eq!(
@@ -270,7 +272,6 @@ fn everything_that_is_left_out_is_counted() {
             "1 trace with a missing parent span or an unfinished root",
             "3 spans that no request waits for",
             "1 call to stores or hosts without a name, such as GET",
-            "1 sequence within parallel calls, which hide round trips",
         ]
     );
 }
@@ -389,17 +390,18 @@ fn deepest_accepted_trace_can_be_read_back() {
 }
 
 #[test]
-fn rarest_kinds_are_left_out_of_a_full_application() {
+fn full_application_keeps_the_mean_number_of_calls() {
     let with_queries = |count: u64| {
         let queries = (0..count).map(|number| query((number + 2, 1), "web", (number, number + 1)));
         let root = row((1, 0), "web", "server", (0, count));
         std::iter::once(root).chain(queries).collect::<Vec<_>>()
     };
-    let traces: Vec<_> = (900..912).chain([911]).map(with_queries).collect();
-    let found = imported(&zipkin(&traces));
-    assert_eq!(found.application.graph.requests[0].calls.len(), 912);
-    assert_eq!(found.application.weights.len(), 11);
-    assert_eq!(found.omissions.rare_traces, 1);
+    let traces: Vec<_> = (100..300).chain([2; 200]).map(with_queries).collect();
+    let application = imported(&zipkin(&traces)).application;
+    assert!(application.weights.len() < 60);
+    assert_eq!(application.weights.iter().sum::<u32>(), 400);
+    let found = application.longest_chain(0).round_trips();
+    assert!((found / 100.75 - 1.0).abs() < 0.02, "{found}");
 }
 
 #[test]
@@ -439,9 +441,9 @@ fn errors_name_their_cause() {
 fn reading_stops_at_the_limit() {
     let traces = [SHOP.to_vec(), SHOP.to_vec()];
     for text in [jaeger(&traces), zipkin(&traces), otlp(&traces)] {
-        assert!(json_stream::read(&mut text.as_bytes(), 20).is_ok());
+        assert!(json_stream::read(&mut text.as_bytes(), 20, Names::default()).is_ok());
         let followed_by_garbage = text + "?";
-        let result = json_stream::read(&mut followed_by_garbage.as_bytes(), 19);
+        let result = json_stream::read(&mut followed_by_garbage.as_bytes(), 19, Names::default());
         assert!(matches!(result, Err(TraceError::TooManySpans)));
     }
 }

@@ -7,7 +7,9 @@ use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::attributes::Attributes;
+use super::jaeger::{JaegerSpan, JaegerTrace, Process};
 use super::json_values::{Id, Time};
+use super::otlp::ResourceSpans;
 use super::span_table::{SpanKind, SpanTable, TraceSpan};
 
 #[derive(Deserialize)]
@@ -29,6 +31,10 @@ pub(super) struct ZipkinSpan {
     tags: Option<HashMap<String, Value>>,
     /// Only version 1 has this field.
     binary_annotations: Option<IgnoredAny>,
+    /// The fields of a trace of Jaeger and of a batch of OTLP, of which `jq` also makes lists.
+    spans: Option<Vec<JaegerSpan>>,
+    processes: Option<HashMap<String, Process>>,
+    resource_spans: Option<Vec<ResourceSpans>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -40,6 +46,13 @@ struct Endpoint {
 
 impl ZipkinSpan {
     pub(super) fn add_to(self, table: &mut SpanTable) -> Result<(), &'static str> {
+        if let Some(spans) = self.spans {
+            let processes = self.processes;
+            return JaegerTrace { spans, processes }.add_to(table);
+        }
+        if let Some(batches) = self.resource_spans {
+            return batches.into_iter().try_for_each(|it| it.add_to(table));
+        }
         if self.binary_annotations.is_some() {
             return Err("these spans are Zipkin's v1; export them from /api/v2/traces");
         }
@@ -68,9 +81,10 @@ impl ZipkinSpan {
             }
             (name, _) => name,
         };
-        let tags: Attributes = (self.tags.iter().flatten())
+        let mut tags: Attributes = (self.tags.iter().flatten())
             .filter_map(|(key, value)| Some((key.as_str(), value.as_str()?)))
             .collect();
+        tags.peer_port = (tags.peer_port).or(remote.port.and_then(|port| port.try_into().ok()));
 
         let operation = self.name.unwrap_or_default();
         table.add(

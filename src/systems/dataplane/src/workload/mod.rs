@@ -5,14 +5,12 @@
 
 mod arrival_process;
 mod connection_pool;
-mod idle_responses;
 pub mod load;
 mod rate_profile;
 pub mod service;
 mod service_time;
 
 pub use arrival_process::{ArrivalProcess, RequestRate, RequestRateError};
-pub use idle_responses::idle_response_times;
 pub use rate_profile::{RateProfile, RateRamp};
 pub use service_time::{ServiceTime, ServiceTimeError};
 

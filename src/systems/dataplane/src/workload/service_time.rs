@@ -6,6 +6,7 @@ use std::str::FromStr;
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
+use longhaul_application::CallTime;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::{Span, UnitError};
 use longhaul_sim::unit_interval;
@@ -79,6 +80,12 @@ impl fmt::Display for ServiceTime {
             Self::LogNormal { mean, cv } => write!(f, "lognormal:{mean}:{cv}"),
             Self::Exponential(mean) => write!(f, "exponential:{mean}"),
         }
+    }
+}
+
+impl From<CallTime> for ServiceTime {
+    fn from(CallTime { mean, cv }: CallTime) -> Self {
+        Self::LogNormal { mean, cv }
     }
 }
 

@@ -174,19 +174,14 @@ impl ApplicationDocument {
             requests.push(("get".to_owned(), "/".to_owned()));
         }
         let (names, paths): (Vec<String>, _) = requests.into_iter().unzip();
-        let call = ServiceCall {
-            to: 0,
-            request_bytes: 0,
-            response_bytes: 0,
-            steps: Vec::new(),
-        };
         let graph = ServiceGraph {
             services: vec![workload(self.entry.clone())],
             edges: Vec::new(),
             requests: (names.into_iter())
                 .map(|name| RequestKind {
                     name,
-                    calls: vec![call.clone()],
+                    variant_of: None,
+                    calls: vec![ServiceCall::new(0)],
                 })
                 .collect(),
         };
@@ -293,6 +288,7 @@ impl ClusterScenario {
             layout: ServiceLayout::default(),
             load_test: LoadTest::default(),
             is_in_cluster: true,
+            is_estimate: false,
             call_times: application_model.times.clone(),
             duration,
             warm_up,

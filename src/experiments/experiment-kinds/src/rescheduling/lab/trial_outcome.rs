@@ -195,15 +195,17 @@ fn call_table(
     requests: &[(usize, RequestRecord)],
     counters: &LoadCounters,
 ) -> ResultTable {
-    let mut expected: BTreeMap<(usize, usize), u64> = BTreeMap::new();
+    let mut expected: BTreeMap<(usize, usize), f64> = BTreeMap::new();
     for (kind, record) in requests {
         if record.departure().is_none() {
             continue;
         }
-        let calls = &plan.application.requests[*kind].calls;
-        for call in calls {
-            for inner in call.steps.iter().flatten() {
-                *expected.entry((call.to, calls[*inner].to)).or_default() += 1;
+        let kind = &plan.application.requests[*kind];
+        for call in &kind.calls {
+            for inner in kind.inner_calls(call) {
+                // Each further round trip is an empty call.
+                *expected.entry((call.to, inner.to)).or_default() +=
+                    inner.round_trips.as_f64().max(1.0);
             }
         }
     }
@@ -218,7 +220,8 @@ fn call_table(
         CallRow {
             caller: services[pair.0].name.clone(),
             service: services[pair.1].name.clone(),
-            expected: expected.get(pair).copied().unwrap_or(0),
+            #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // A count.
+            expected: expected.get(pair).map_or(0, |calls| calls.round() as u64),
             calls: flow.calls,
             request_bytes: flow.request,
             response_bytes: flow.response,

@@ -34,7 +34,9 @@ struct RequestMixEntry {
     name: Arc<str>,
     /// Relative frequency; 0 if the kind is never drawn at random and is sent only when a trace
     /// names it.
-    weight: u32,
+    weight: f64,
+    /// The name under which it is reported.
+    operation: Arc<str>,
     label: HeaderValue,
     service: HeaderValue,
     body: Bytes,
@@ -107,30 +109,28 @@ impl RequestMix {
         seed: u64,
     ) -> Result<Self, MixError> {
         let application = Application::parse(file, bytes)?;
-        let graph = application.graph;
+        let graph = &application.graph;
         if graph.requests.is_empty() {
             return Err(MixError::NoRequests(file.to_owned()));
         }
+        let mut shares = Vec::from_iter(application.weights.iter().copied().map(f64::from));
         if let Some(RequestWeights(weights)) = weights {
-            let known: Vec<&str> = graph.requests.iter().map(|kind| &*kind.name).collect();
-            if let Some(name) = weights.keys().find(|name| !known.contains(&name.as_str())) {
-                return Err(MixError::Unknown {
-                    file: file.to_owned(),
-                    name: name.clone(),
-                    known: known.join(", "),
-                });
+            shares.fill(0.0);
+            for (name, weight) in weights {
+                let Some(kind) = graph.requests.iter().position(|kind| kind.name == *name) else {
+                    return Err(MixError::Unknown {
+                        file: file.to_owned(),
+                        name: name.clone(),
+                        known: graph.operations().0.join(", "),
+                    });
+                };
+                for (variant, share) in application.variants(kind) {
+                    shares[variant] += f64::from(*weight) * share;
+                }
             }
         }
-        let kinds = graph
-            .requests
-            .iter()
-            .zip(application.weights)
-            .map(|(kind, own)| {
-                let weight = weights.map_or(Some(own), |RequestWeights(weights)| {
-                    weights.get(&kind.name).copied()
-                });
-                RequestMixEntry::new(&graph, kind, weight.unwrap_or_default())
-            })
+        let kinds = (graph.requests.iter().zip(shares))
+            .map(|(kind, weight)| RequestMixEntry::new(graph, kind, weight))
             .collect::<Result<_, _>>()?;
         Ok(Self { kinds, seed })
     }
@@ -140,12 +140,15 @@ impl RequestMix {
         self.kinds.iter().map(|kind| kind.name.clone()).collect()
     }
 
-    /// Returns the weights of the request kinds that can be drawn at random, by name.
+    /// Returns the weights of the operations that can be drawn at random, by name.
     pub fn weights(&self) -> BTreeMap<&str, u32> {
-        self.kinds
-            .iter()
-            .filter(|kind| kind.weight > 0)
-            .map(|kind| (&*kind.name, kind.weight))
+        let mut sums: BTreeMap<&str, f64> = BTreeMap::new();
+        for kind in self.kinds.iter().filter(|kind| kind.weight > 0.0) {
+            *sums.entry(&kind.operation).or_default() += kind.weight;
+        }
+        #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)] // Whole numbers.
+        sums.into_iter()
+            .map(|(name, sum)| (name, sum.round() as u32))
             .collect()
     }
 
@@ -153,12 +156,12 @@ impl RequestMix {
     pub(super) fn draws(&self) -> impl FnMut() -> u32 + use<> {
         let kinds = Arc::clone(&self.kinds);
         let mut stream = RandomStreams::new(self.seed).stream("request", 0);
-        let total: f64 = kinds.iter().map(|kind| f64::from(kind.weight)).sum();
+        let total: f64 = kinds.iter().map(|kind| kind.weight).sum();
         move || {
             let drawn = unit_interval(&mut stream) * total;
             let mut below = 0.0;
             let found = (0..).zip(&*kinds).find(|(_, kind)| {
-                below += f64::from(kind.weight);
+                below += kind.weight;
                 drawn < below
             });
             found.map_or(0, |(index, _)| index)
@@ -194,7 +197,7 @@ impl RequestMix {
 }
 
 impl RequestMixEntry {
-    fn new(graph: &ServiceGraph, kind: &RequestKind, weight: u32) -> Result<Self, MixError> {
+    fn new(graph: &ServiceGraph, kind: &RequestKind, weight: f64) -> Result<Self, MixError> {
         let call = &kind.calls[0];
         let service = &graph.services[call.to].name;
         let [label, service] = [&kind.name, service].map(|text| {
@@ -204,6 +207,12 @@ impl RequestMixEntry {
         Ok(Self {
             name: kind.name.as_str().into(),
             weight,
+            operation: kind
+                .variant_of
+                .map_or(kind, |first| &graph.requests[first])
+                .name
+                .as_str()
+                .into(),
             label: label?,
             service: service?,
             body: vec![b'.'; call.request_bytes as usize].into(),

@@ -2,12 +2,14 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use futures_util::future::try_join_all;
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, try_join_all};
 use http_body_util::{BodyExt, Full};
 use hyper::header::HeaderValue;
-use hyper::{Request, StatusCode};
+use hyper::{Request, StatusCode, Uri};
 
 use crate::workload::connection_pool::{ConnectionPool, SendError};
 use crate::workload::{CALLER_HEADER, REQUEST_HEADER, SERVICE_HEADER};
@@ -16,6 +18,9 @@ use longhaul_core::units::Span;
 
 /// Maximum number of connections to the proxy, and thus of concurrent calls.
 const MAX_CONNECTIONS: usize = 4_096;
+
+/// The path of the empty requests that stand for a call's further round trips.
+pub(super) const ROUND_TRIP_PATH: &str = "/longhaul/round-trip";
 
 /// The application that a service is part of.
 #[derive(Debug, Clone)]
@@ -67,6 +72,8 @@ pub(super) struct DownstreamCaller {
     connections: ConnectionPool,
     /// Padding from which bodies are sliced. Its length is that of the largest request or response.
     bytes: Bytes,
+    /// The number of times that each call of each kind has been made.
+    turns: Vec<Vec<AtomicU64>>,
 }
 
 impl DownstreamCaller {
@@ -79,7 +86,9 @@ impl DownstreamCaller {
             .map(|call| call.request_bytes.max(call.response_bytes))
             .max();
         let bytes = vec![b'.'; max_len.unwrap_or_default() as usize].into();
+        let counters = |kind: &RequestKind| kind.calls.iter().map(|_| AtomicU64::new(0)).collect();
         Self {
+            turns: application.graph.requests.iter().map(counters).collect(),
             connections: ConnectionPool::new(vec![application.proxy], false, MAX_CONNECTIONS),
             application,
             bytes,
@@ -112,15 +121,49 @@ impl DownstreamCaller {
 
     /// Returns the number of direct downstream calls made while handling the call `id`.
     pub(super) fn downstream_calls(&self, id: CallId) -> usize {
-        self.lookup(id).1.steps.iter().map(Vec::len).sum()
+        let (kind, call) = self.lookup(id);
+        kind.inner_calls(call).count()
     }
 
     /// Makes the downstream calls for the call `id`. They are grouped into steps, which run in
     /// sequence; the calls within a step run concurrently.
-    pub(super) async fn call_downstream(&self, id: CallId) -> Result<(), CallError> {
-        let (kind, call) = self.lookup(id);
-        for step in &call.steps {
-            try_join_all(step.iter().map(|index| self.call(kind, call.to, *index))).await?;
+    pub(super) async fn call_downstream(self: &Arc<Self>, id: CallId) -> Result<(), CallError> {
+        for step in &self.lookup(id).1.steps {
+            self.call_all(id, step).await?;
+        }
+        Ok(())
+    }
+
+    /// Makes the calls `indices` for `parent` at once, and then the followers of each.
+    fn call_all<'a>(
+        self: &'a Arc<Self>,
+        parent: CallId,
+        indices: &'a [usize],
+    ) -> BoxFuture<'a, Result<(), CallError>> {
+        let calls = indices.iter().map(move |&index| async move {
+            let id = CallId { index, ..parent };
+            self.call_with_round_trips(self.lookup(parent).1.to, id)
+                .await?;
+            self.call_all(parent, &self.lookup(id).1.followers).await
+        });
+        try_join_all(calls).map(|all| all.map(drop)).boxed()
+    }
+
+    async fn call_with_round_trips(
+        self: &Arc<Self>,
+        caller: usize,
+        id: CallId,
+    ) -> Result<(), CallError> {
+        let turn = self.turns[id.kind][id.index].fetch_add(1, Ordering::Relaxed);
+        let count = self.lookup(id).1.round_trips.in_turn(turn);
+        if count == 0 {
+            let this = Arc::clone(self);
+            // Nothing waits for its result.
+            tokio::spawn(async move { this.call(caller, id, false).await });
+            return Ok(());
+        }
+        for left in (0..count).rev() {
+            self.call(caller, id, left > 0).await?;
         }
         Ok(())
     }
@@ -130,16 +173,21 @@ impl DownstreamCaller {
         (kind, &kind.calls[index])
     }
 
-    async fn call(&self, kind: &RequestKind, caller: usize, index: usize) -> Result<(), CallError> {
+    async fn call(&self, caller: usize, id: CallId, is_empty: bool) -> Result<(), CallError> {
         let services = &self.application.graph.services;
         let timeout = self.application.timeout;
-        let call = &kind.calls[index];
+        let (kind, call) = self.lookup(id);
         let service = &services[call.to].name;
-        let mut request = Request::new(Full::new(self.bytes.slice(..call.request_bytes as usize)));
+        let mut request = Request::new(Full::default());
+        if is_empty {
+            *request.uri_mut() = Uri::from_static(ROUND_TRIP_PATH);
+        } else {
+            *request.body_mut() = Full::new(self.bytes.slice(..call.request_bytes as usize));
+        }
         for (name, text) in [
             ("host", service),
             (SERVICE_HEADER, service),
-            (REQUEST_HEADER, &format!("{}/{index}", kind.name)),
+            (REQUEST_HEADER, &format!("{}/{}", kind.name, id.index)),
             (CALLER_HEADER, &services[caller].name),
         ] {
             if let Ok(value) = HeaderValue::try_from(text) {

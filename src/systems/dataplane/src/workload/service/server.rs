@@ -17,7 +17,7 @@ use rand_chacha::ChaCha8Rng;
 use super::CoreQueue;
 use super::cpu_overhead::CpuOverheadEstimator;
 use super::cpu_workers::{CpuWorkerPool, thread_cpu_time};
-use super::downstream_calls::{ApplicationContext, CallId, DownstreamCaller};
+use super::downstream_calls::{ApplicationContext, CallId, DownstreamCaller, ROUND_TRIP_PATH};
 use super::metrics::{ByteCounters, Metrics};
 use crate::serving::{self, Clock, ConnectionLimits, HttpListener, PreciseTimers, ShutdownSender};
 use crate::workload::{
@@ -82,7 +82,7 @@ struct SyntheticService {
     metrics: Metrics,
     name: HeaderValue,
     body: Bytes,
-    calls: Option<DownstreamCaller>,
+    calls: Option<Arc<DownstreamCaller>>,
     call_times: CallTimes,
     call_time_rng: Mutex<ChaCha8Rng>,
 }
@@ -147,7 +147,11 @@ impl SyntheticService {
             metrics: Metrics::new(),
             name: options.name.clone(),
             body: vec![b'.'; options.body].into(),
-            calls: options.application.clone().map(DownstreamCaller::new),
+            calls: options
+                .application
+                .clone()
+                .map(DownstreamCaller::new)
+                .map(Arc::new),
             call_times,
             call_time_rng: Mutex::new(own_streams.stream("call time", 0)),
         })
@@ -162,6 +166,9 @@ impl SyntheticService {
                 .headers_mut()
                 .insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
             return response;
+        }
+        if request.uri().path() == ROUND_TRIP_PATH {
+            return self.respond(StatusCode::OK, Bytes::new());
         }
         let caller = request
             .headers()
