@@ -52,6 +52,6 @@ figures:
   - {name: prediction, x: placement, y: mean}
 
 claims:
-  - {says: each calibrated mean is within 10 % of the lab, metric: mean, of: two recordings, over: measured, between: [0.9, 1.1], at: everywhere}
-  - {says: each calibrated p95 is within 15 % of the lab, metric: p95, of: two recordings, over: measured, between: [0.85, 1.15], at: everywhere}
-  - {says: "the control, which should fail: each mean from one recording is within 10 % of the lab", metric: mean, of: one recording, over: measured, between: [0.9, 1.1], at: everywhere}
+  - {says: each calibrated mean is within 10 % of the lab, metric: mean, of: two recordings, over: measured, between: [0.9, 1.1], at: everywhere, assume: normal}
+  - {says: each calibrated p95 is within 15 % of the lab, metric: p95, of: two recordings, over: measured, between: [0.85, 1.15], at: everywhere, assume: normal}
+  - {says: "the control, which should fail: each mean from one recording is within 10 % of the lab", metric: mean, of: one recording, over: measured, between: [0.9, 1.1], at: everywhere, assume: normal}

@@ -3,9 +3,8 @@ name: other-software-record
 question: How fast are the applications without delays, and with a round trip of 100 ms on every path?
 testbed: lab
 repetitions: 1
-topologies:
-  - {name: near, matrix: services.csv, scale: 0}
-  - {name: far, matrix: services.csv}
+topologies: [{matrix: services.csv, scale: 0}]
+sweep: [{vary: topologies.0.scale, label: scale of the delays, over: [1]}]
 
 strategies:
   - {name: hotrod, parameters: {placement: hotrod}}

@@ -41,9 +41,9 @@ def clean_otlp(batches: list[Json], begin: float) -> Json:
 
 
 def main() -> None:
-    for topology, distance in enumerate(["near", "far"]):
+    for point, distance in enumerate(["near", "far"]):
         for strategy, application in enumerate(["hotrod", "django", "express"]):
-            results = Path(sys.argv[1], f"trials/p0-t{topology}-r0-s{strategy}/results")
+            results = Path(sys.argv[1], f"trials/p{point}-t0-r0-s{strategy}/results")
             begin = float((results / "user/begin").read_text())
             [source] = results.glob("*/spans.jsonl")
             batches = [json.loads(line) for line in source.read_text().splitlines()]

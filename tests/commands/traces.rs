@@ -129,11 +129,11 @@ fn recordings_of_other_software_predict_its_round_trips() {
         };
         for (options, stores, expected) in [
             ("", stores, estimated),
-            ("--delayed far --rtt 100ms", "", real),
+            (" --delayed far --rtt 100ms", "", real),
         ] {
             let summary = expect_exit(
                 folder,
-                &format!("import near {options} -o app.yaml --force"),
+                &format!("import near{options} -o app.yaml --force"),
                 0,
             );
             let [near, far] = ["zero.csv", "far.csv"].map(|matrix| {

@@ -192,7 +192,7 @@ fn round_trips_and_followers_are_real_requests() {
     }
     wait_for(&app.proxy, "/traffic", |text| {
         let rows: Vec<Value> = serde_json::from_str(text).unwrap();
-        let calls = |service| rows.iter().find(|row| row["service"] == service)?["calls"].as_u64();
+        let calls = |service| rows.iter().find(|row| row["service"] == service)?["good"].as_u64();
         [calls("b"), calls("c")] == [Some(10), Some(4)]
     });
 }

@@ -128,23 +128,14 @@ fn service(name: &str, selector: &Value, node_port: u16) -> Value {
 }
 
 fn node_ports_are_delayed_and_cut(cluster: &Cluster) {
-    let entrances = [NODE_PORT, "10.77.0.11 31999", "10.96.200.99 80"];
     let matrix = file(&uniform_matrix(&["eu", "us"], ONE_WAY_MS));
     let mut holder = cluster.spawn(&format!("apply {} {PODS}", matrix.path().display()));
     cluster.eventually("a command delays the node port", || {
         ROUND_TRIP_MS.contains(&connect_ms(cluster, NODE_PORT))
     });
 
-    for is_stored in [false, true] {
-        if is_stored {
-            holder.kill().unwrap();
-            holder.wait().unwrap();
-            cluster.eventually("the delays end", || {
-                connect_ms(cluster, NODE_PORT) < ONE_WAY_MS
-            });
-            apply(cluster, ["eu", "us"], &format!("{PODS} --for 10m")).succeeded();
-        }
-        for entrance in entrances {
+    let assert_delayed_and_cut = || {
+        for entrance in [NODE_PORT, "10.77.0.11 31999", "10.96.200.99 80"] {
             assert_delayed(cluster, entrance);
         }
         cluster
@@ -153,7 +144,16 @@ fn node_ports_are_delayed_and_cut(cluster: &Cluster) {
         assert!(connect_ms(cluster, NODE_PORT).is_infinite());
         cluster.longhaul(&format!("heal {PODS}")).succeeded();
         assert_delayed(cluster, NODE_PORT);
-    }
+    };
+    assert_delayed_and_cut();
+
+    holder.kill().unwrap();
+    holder.wait().unwrap();
+    cluster.eventually("the delays end", || {
+        connect_ms(cluster, NODE_PORT) < ONE_WAY_MS
+    });
+    apply(cluster, ["eu", "us"], &format!("{PODS} --for 10m")).succeeded();
+    assert_delayed_and_cut();
     cluster.longhaul("status --kube").printed("PodDelays");
 }
 

@@ -25,17 +25,23 @@ const WRITES: [&str; 3] = ["insert", "update", "delete"];
 struct Server {
     service: Name,
     operation: Option<Name>,
-    /// The operation of the request. `None` stands for all requests.
-    request: Option<Option<Name>>,
+    requests: Requests,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Requests {
+    /// Those that start with this operation.
+    Of(Option<Name>),
+    All,
 }
 
 impl Server {
     /// Returns the server of `call` in its request, and in all requests.
     fn of(call: &TracedCall, request: Option<Name>) -> [Self; 2] {
-        [Some(request), None].map(|request| Self {
+        [Requests::Of(request), Requests::All].map(|requests| Self {
             service: call.service,
             operation: call.operation,
-            request,
+            requests,
         })
     }
 }
@@ -355,9 +361,9 @@ fn check_delay(near: &Samples, far: &Samples, rtt: Span, names: &Names) -> Resul
         }
     }
     if let Some((path, growth)) = paths.iter().find(|(_, growth)| **growth < least) {
-        let [caller, callee] = path.map(|name| names.text(name));
+        let [from, to] = path.map(|name| names.text(name));
         return Err(not_delayed(
-            format!("calls from `{caller}` to `{callee}`"),
+            format!("calls from `{from}` to `{to}`"),
             *growth,
         ));
     }

@@ -15,7 +15,7 @@ struct File {
 }
 
 impl File {
-    fn new(count: u32, write: impl Fn(&mut Self, f64)) -> String {
+    fn written(count: u32, write: impl Fn(&mut Self, f64)) -> String {
         let mut file = Self::default();
         for number in 0..count {
             file.trace += 1;
@@ -74,7 +74,7 @@ fn calibrated(near: &str, far: &str) -> Result<ImportedTraces, TraceError> {
 
 #[test]
 fn pool_of_workers_takes_several_round_trips() {
-    let text = File::new(3, |file, _| {
+    let text = File::written(3, |file, _| {
         let root = file.root("dispatch", 200.0);
         for ends in [
             &[40.0, 95.0, 130.0, 185.0][..],
@@ -91,7 +91,7 @@ fn pool_of_workers_takes_several_round_trips() {
 
 #[test]
 fn cut_clocks_tell_sequences_from_bursts() {
-    let text = File::new(30, |file, _| {
+    let text = File::written(30, |file, _| {
         file.is_cut = true;
         let root = file.root("cart", 5.0);
         for at in (0..8).map(|number| f64::from(number) * 0.1) {
@@ -111,7 +111,7 @@ fn new_connections_cost_their_handshakes() {
         ("http", 1.0, " ×2"),
         ("https", 1.0, " ×3"),
     ] {
-        let text = File::new(10, |file, number| {
+        let text = File::written(10, |file, number| {
             let root = file.root("item", 9.0);
             let port = (40_000.0 + number * step).to_string();
             file.call(
@@ -127,7 +127,7 @@ fn new_connections_cost_their_handshakes() {
 
 #[test]
 fn pools_messages_and_embedded_databases_cost_nothing() {
-    let text = File::new(1, |file, _| {
+    let text = File::written(1, |file, _| {
         let root = file.root("order", 20.0);
         file.query(root, "pg-pool.connect", [1.0, 1.1]);
         file.query(root, "SELECT connection", [2.0, 4.0]);
@@ -151,7 +151,7 @@ fn pools_messages_and_embedded_databases_cost_nothing() {
 #[test]
 fn only_users_count_and_a_balancer_loses_nothing() {
     const MISSING: u64 = 1 << 40;
-    let text = File::new(4, |file, _| {
+    let text = File::written(4, |file, _| {
         let none = json!({});
         let root = file.span(MISSING, "web SERVER GET /home", [0.0, 20.0], &none);
         file.span(root, "web CLIENT GET", [2.0, 12.0], &none);
@@ -188,7 +188,7 @@ fn only_users_count_and_a_balancer_loses_nothing() {
 /// A login of three round trips and a commit have no span, the first query begins a transaction, a
 /// quarter of the calls to the cart open a connection, and nothing waits for the last query.
 fn orders(count: u32, rtt: f64, to_cart: f64) -> String {
-    File::new(count, |file, number| {
+    File::written(count, |file, number| {
         let noise = number * 7.0 % 11.0;
         let trips = if number % 4.0 == 0.0 { 2.0 } else { 1.0 };
         let cart = 5.0 + noise + 7.0 * rtt;
@@ -227,7 +227,7 @@ fn second_recording_measures_round_trips() {
 
 #[test]
 fn operation_without_delayed_traces_is_named() {
-    let rare = File::new(1, |file, _| {
+    let rare = File::written(1, |file, _| {
         file.trace = 99;
         let root = file.root("refund", 9.0);
         file.call(root, "bank", [1.0, 5.0], &json!({}));
