@@ -230,6 +230,8 @@ fn omissions_and_damage_are_reported() {
         let printed = expect_exit(folder, command, 2);
         assert!(printed.contains("traces.jsonl.gz: "), "{printed}");
     }
+    fs::write(folder.join("traces.zst"), [0x28, 0xb5, 0x2f, 0xfd, 0xff]).unwrap();
+    assert!(expect_exit(folder, "import traces.zst --output b.yaml", 2).contains("zstd -d"));
     assert!(!folder.join("b.yaml").exists());
 }
 

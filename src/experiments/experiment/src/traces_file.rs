@@ -16,8 +16,16 @@ use longhaul_formats::{ReadError, read_bytes};
 
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
+/// The Collector can compress its files with zstd.
+const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
+
 fn open(path: &Path) -> io::Result<Box<dyn Read>> {
     let mut file = BufReader::with_capacity(HEAD_BYTES, LimitedReader::open(path)?);
+    if file.fill_buf()?.starts_with(&ZSTD_MAGIC) {
+        return Err(io::Error::other(
+            "the file is packed with zstd; unpack it with `zstd -d`",
+        ));
+    }
     Ok(if file.fill_buf()?.starts_with(&GZIP_MAGIC) {
         Box::new(MultiGzDecoder::new(file))
     } else {
