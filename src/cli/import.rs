@@ -18,7 +18,7 @@ use longhaul_experiment::plural::counted;
 use longhaul_experiment::traces_file;
 
 /// Number of operations that are described.
-const MAX_OPERATIONS: usize = 5;
+const MAX_OPERATIONS: usize = 10;
 
 /// A shorter round trip is lost in the variation of response times.
 const MIN_RTT: Span = Span::from_millis(10);
@@ -116,5 +116,7 @@ fn summary(imported: &ImportedTraces) -> Vec<String> {
         let (name, share, mean) = (operation.name, 100.0 * operation.share, operation.mean_ms);
         format!("{name}, {share:.0} %, {mean:.1} ms, {trips}")
     }));
+    let others = operations.len().saturating_sub(MAX_OPERATIONS);
+    lines.extend((others > 0).then(|| format!("the file has {others} more")));
     lines
 }

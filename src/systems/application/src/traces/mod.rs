@@ -9,6 +9,7 @@ mod application_builder;
 mod attributes;
 mod calibration;
 mod call_order;
+mod call_samples;
 mod call_tree;
 mod connections;
 mod jaeger;
@@ -66,8 +67,8 @@ pub enum TraceError {
     )]
     NoCalls(Box<Omissions>),
     #[error(
-        "{what} grew by {growth:.1} ms, so the round trip of {rtt} was not in force; record again with \
-         each service and store on its own node, and that round trip between all nodes"
+        "{what} grew by {growth:.1} ms, so the round trip of {rtt} was not in force, or noise hides \
+         it; record again with each service and store on its own node, and 100ms between all nodes"
     )]
     NotDelayed {
         what: String,
@@ -143,6 +144,7 @@ impl Traces {
             }
         }
         near.table.names = names;
+        near.omissions.has_only_multiples = calibration.is_multiple;
 
         // Long calls show more clearly which of them overlap.
         far.keep_network_calls();

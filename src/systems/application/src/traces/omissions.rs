@@ -29,6 +29,8 @@ pub struct Omissions {
     pub(super) local_stores: BTreeSet<String>,
     /// Operations with calls that the delayed recording lacks.
     pub(super) unmeasured: BTreeSet<String>,
+    /// True if every call has grown by several round trips.
+    pub(super) has_only_multiples: bool,
     /// Services that wait for the network without any span of a call.
     pub(super) unknown_waits: BTreeSet<String>,
 }
@@ -49,15 +51,21 @@ impl Omissions {
         let mut lines = Vec::new();
         if !self.unmeasured.is_empty() {
             lines.push(format!(
-                "the delayed recording lacks these operations, or some of their calls: {}",
+                "the delayed recording lacks these operations, or calls of them that end in time: {}",
                 list(&self.unmeasured)
             ));
         }
         if !self.unknown_waits.is_empty() {
             lines.push(format!(
-                "{} waited for a peer that no span names; instrument its client",
+                "round trips within {} are taken for those of a large response; if they go to a peer \
+                 without spans, instrument its client",
                 list(&self.unknown_waits)
             ));
+        }
+        if self.has_only_multiples {
+            let hint =
+                "every call took several round trips; check that --rtt is not the time of one way";
+            lines.push(hint.to_owned());
         }
         lines
     }

@@ -233,7 +233,7 @@ fn operation_without_delayed_traces_is_named() {
         file.call(root, "bank", [1.0, 5.0], &json!({}));
     });
     let found = calibrated(&(orders(9, 0.0, 0.0) + &rare), &orders(4, 100.0, 100.0)).unwrap();
-    assert!(found.omissions.unmeasured()[0].ends_with("calls: refund"));
+    assert!(found.omissions.unmeasured()[0].ends_with("time: refund"));
     assert!(found.application.is_estimate);
 
     let error = calibrated(&rare, &orders(4, 100.0, 100.0)).unwrap_err();
@@ -245,6 +245,11 @@ fn pair_without_its_delay_is_refused() {
     let [near, far] = [orders(8, 0.0, 0.0), orders(8, 100.0, 100.0)];
     for (near, far, path) in [
         (&near, &near, "`web` to"),
+        (
+            &near,
+            &orders(8, 100.0, 150.0),
+            "`web` to `cart` grew by 150.0 ms",
+        ),
         (&far, &near, "`web` to"),
         (
             &near,
@@ -264,6 +269,40 @@ fn pair_without_its_delay_is_refused() {
             "{error}"
         );
     }
+}
+
+#[test]
+fn time_of_one_way_gets_a_warning() {
+    for (rtt, warnings) in [(100.0, 0), (200.0, 1)] {
+        let found = calibrated(&orders(8, 0.0, 0.0), &orders(8, rtt, rtt)).unwrap();
+        assert_eq!(found.omissions.unmeasured().len(), warnings);
+    }
+}
+
+#[test]
+fn large_responses_and_timeouts_are_not_charged_to_a_store() {
+    let recording = |rtt: f64| {
+        File::written(4, |file, _| {
+            let none = json!({});
+            let root = file.root("download", 9.0 + 5.0 * rtt);
+            let client = file.span(root, "web CLIENT GET", [1.0, 8.0 + 5.0 * rtt], &none);
+            let server = file.span(client, "files SERVER GET", [2.0, 7.0 + 4.0 * rtt], &none);
+            file.span(
+                server,
+                "files CLIENT get",
+                [3.0, 4.0 + rtt],
+                &json!({"db.system": "redis"}),
+            );
+
+            file.trace += 1;
+            let root = file.root("race", (9.0 + 2.0 * rtt).min(120.0));
+            file.call(root, "ads", [1.0, 8.0 + 2.0 * rtt], &none);
+        })
+    };
+    let found = calibrated(&recording(0.0), &recording(100.0)).unwrap();
+    let chains = [0, 1].map(|kind| found.application.longest_chain(kind).to_string());
+    assert_eq!(chains, ["web → files ×4 → redis", "web → ads"]);
+    assert!(found.omissions.unmeasured()[0].ends_with("time: race"));
 }
 
 #[test]
