@@ -118,6 +118,7 @@ fn invalid_input_keeps_the_delays(cluster: &Cluster) {
     for (key, text, why) in [
         ("matrix.csv", "0,x\n", "matrix.csv"),
         ("matrix.csv", "0,1\n1,0\n0,0\n", "matrix.csv"),
+        ("matrix.csv", ",n1,n2\nn1,0,1\nn2,1,0\n", "not refreshed"),
         ("generate.sh", "true", "--generator"),
     ] {
         let before = expiry();

@@ -173,10 +173,16 @@ fn undelayed_services_are_named(cluster: &Cluster) {
     };
     let mut local = service("local", &json!({"name": "us-0"}), 31_998);
     local["spec"]["externalTrafficPolicy"] = json!("Local");
+    apply(cluster, ["eu", "us"], &format!("{PODS} --for 10m")).succeeded();
     cluster.apply(local);
     cluster.eventually("it has its pod", || {
         connect_ms(cluster, "10.77.0.12 31998").is_finite()
     });
+    let status = cluster.longhaul(&format!("status {PODS}"));
+    assert!(
+        status.code == Some(1) && status.stdout.contains("service `local`"),
+        "{status:?}"
+    );
     assert_named("service `local`");
     cluster.kubectl("annotate service local longhaul.dev/unused=true");
     apply(cluster, ["eu", "us"], &format!("{PODS} --for 10m")).succeeded();

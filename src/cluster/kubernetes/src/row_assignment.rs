@@ -72,10 +72,11 @@ impl RowRequest<'_> {
             self.nodes.contains(&text(object, "/metadata/name"))
                 && UnvalidatedNodeDelays::read((*object).clone()).is_ok_and(|it| it.is_active(now))
         };
+        let delayed = objects.iter().filter(is_active);
+        let delayed = BTreeSet::from_iter(delayed.map(|it| text(it, "/metadata/name")));
         if !self.is_by_order() {
-            let delayed = objects.iter().filter(is_active);
             return RowAssignment {
-                left_out: self.unnamed(&delayed.map(|it| text(it, "/metadata/name")).collect()),
+                left_out: self.unnamed(&delayed),
                 ..RowAssignment::default()
             };
         }
@@ -87,7 +88,10 @@ impl RowRequest<'_> {
             // This is the file of another network.
             known.clear();
         }
-        self.by_order(&known)
+        // A node that was left out would keep its old delays, so such a file does not fit.
+        Some(self.by_order(&known))
+            .filter(|found| delayed.iter().all(|node| !found.left_out.contains(*node)))
+            .unwrap_or_default()
     }
 
     /// Returns the nodes that a file with the names of nodes lacks, if none of them is `delayed`.
@@ -256,6 +260,8 @@ mod tests {
             ("n1 n2 n3", "n1 n3 n4", "n1=n1 n3=n3", "n1 n3 n2"),
             ("n1 n2 n3", "n1 n3", "", "n1 n3"),
             ("n1 n2", "n1 n2 n3", "", "-"),
+            ("n1 n2", "n1 n2 n3", "n1=n1 n2=n2 n3=n3", ""),
+            ("x y", "a b c", "a=x b=y c=z", ""),
         ] {
             assert_eq!(
                 assign(file, nodes, objects, true),

@@ -40,6 +40,23 @@ impl InstalledJob {
         self.is_suspended() && self.annotation(STOPPED_ANNOTATION).is_some()
     }
 
+    /// Removes the mark of `panic` from a job that has been resumed.
+    #[cfg(feature = "cluster")]
+    pub(crate) fn forget_stop(&self, api: &dyn ApiClient) -> Result<(), ApiError> {
+        if self.is_suspended() || self.annotation(STOPPED_ANNOTATION).is_none() {
+            return Ok(());
+        }
+        // The version keeps this from undoing a new `panic`.
+        let version = &self.0["metadata"]["resourceVersion"];
+        let metadata =
+            json!({"resourceVersion": version, "annotations": {STOPPED_ANNOTATION: null}});
+        api.patch(
+            self.address(),
+            PatchKind::Merge,
+            &json!({"metadata": metadata}),
+        )
+    }
+
     #[cfg(feature = "cluster")]
     pub(crate) fn is_running(&self) -> bool {
         let active = self.0["status"]["active"].as_array();

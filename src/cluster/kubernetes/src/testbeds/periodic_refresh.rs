@@ -148,6 +148,10 @@ impl PeriodicRefresh<'_> {
     /// If `panic` has stopped the job, deletes the objects of the nodes that this run has `created`.
     fn stand_down(&self, created: &[&str]) -> Result<Option<OperationReport>, TestbedError> {
         let job = own_job(self.api, self.namespace).map_err(tool)?;
+        if let Some(job) = &job {
+            // After a failure, the next run tries again.
+            job.forget_stop(self.api).ok();
+        }
         let Some(job) = job.filter(InstalledJob::is_stopped) else {
             return Ok(None);
         };

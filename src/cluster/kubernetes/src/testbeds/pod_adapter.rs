@@ -291,12 +291,23 @@ impl TestbedAdapter for PodTestbedAdapter {
     fn survey(&self) -> Result<AdapterStatus, TestbedError> {
         let mut status = self.lookup.survey(&self.selection.kubectl, |kubectl| {
             let mut status = AdapterStatus::default();
-            for OverlappingPodDelays { object, .. } in
-                self.selection.with_kubectl(kubectl).related()?.0
-            {
+            let selection = self.selection.with_kubectl(kubectl);
+            for OverlappingPodDelays { object, is_same } in selection.related()?.0 {
                 status.expects_delays |= object.is_active();
                 status.has_failed |= object.is_active() && !object.problems().is_empty();
                 status.kept.extend(object.lines());
+
+                // The agents report a new Service only at their next check.
+                if is_same
+                    && object.is_active()
+                    && !status.has_failed
+                    && let Ok(task) = ValidatedPodDelays::read(&object.json)
+                {
+                    let (missed, _) =
+                        task.check_services(&self.pods, &selection.frontends()?, |_| true);
+                    status.has_failed = !missed.is_empty();
+                    status.kept.extend(missed.into_iter().map(Message::failure));
+                }
             }
             Ok(status)
         })?;
