@@ -72,7 +72,13 @@ impl CronJob<'_> {
             files.push(RECORDING);
             files.extend((version >= KubernetesVersion::WITH_ADMISSION_POLICIES).then_some(POLICY));
         }
-        let mut arguments = vec!["refresh-job".to_owned(), format!("--for={}", self.duration)];
+        // The chart and the files for kustomize have the default in hours.
+        let (nanos, hour) = (self.duration.as_nanos(), Span::from_secs(3_600).as_nanos());
+        let duration = match nanos % hour {
+            0 => format!("--for={}h", nanos / hour),
+            _ => format!("--for={}", self.duration),
+        };
+        let mut arguments = vec!["refresh-job".to_owned(), duration];
         arguments.extend(self.map.map(|map| format!("--map={map}")));
         let generator = (self.generator)
             .map_or_default(|image| GENERATOR.replace("IMAGE", &image_field(image)));
