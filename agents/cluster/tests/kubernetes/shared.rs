@@ -24,7 +24,11 @@ pub(crate) fn check(cluster: &Cluster, matrix: &Path) {
     namespaces_opt_in(cluster, &apply);
     conditions_report_problems(cluster);
 
-    cluster.longhaul("status --kube").printed("PodDelays");
+    let status = cluster.longhaul("status --kube");
+    assert!(
+        status.code == Some(1) && status.stdout.contains("`default/invalid` is invalid"),
+        "{status:?}"
+    );
     cluster
         .longhaul("panic --kube")
         .printed("deleted PodDelays");
