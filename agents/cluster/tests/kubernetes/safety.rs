@@ -22,13 +22,13 @@ fn delays_are_removed_after_cluster_failures() {
     cluster.wait_for_testbed(2);
     delays_expire_without_the_api_server(&cluster);
     isolating_delays_are_removed(&cluster);
-    invalid_objects_end_delays(&cluster);
+    invalid_objects_keep_delays_until_deleted(&cluster);
     deleted_kinds_end_delays(&cluster);
 }
 
-/// Checks that an invalid object causes the delays to be removed. The schema is relaxed, so that
+/// Checks that an invalid object keeps the last valid delays. The schema is relaxed, so that
 /// the API server accepts the object.
-fn invalid_objects_end_delays(cluster: &Cluster) {
+fn invalid_objects_keep_delays_until_deleted(cluster: &Cluster) {
     let path = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/paths/items/properties/delay/pattern";
     let lenient = json!([{"op": "remove", "path": path}]);
     cluster.kubectl(&format!(
@@ -47,9 +47,12 @@ fn invalid_objects_end_delays(cluster: &Cluster) {
             let message = cluster.condition("n1", "Accepted", "message");
             message.starts_with("spec.paths[0].delay: `40 msecs.` is not")
         });
-        assert!(is_undelayed(cluster));
+        assert!(is_delayed(cluster));
         match end {
-            "object" => _ = cluster.kubectl("delete nodedelays n1"),
+            "object" => {
+                cluster.kubectl("delete nodedelays n1");
+                cluster.within(10, "the delays end", || is_undelayed(cluster));
+            }
             command => _ = cluster.longhaul(&format!("{command} --kube")).succeeded(),
         }
         assert!(is_undelayed(cluster) && cluster.kubectl("get nodedelays").is_empty());
