@@ -200,7 +200,7 @@ mod tests {
     use crate::cli::Cli;
 
     /// Options that name files or folders to read.
-    const INPUTS: [&str; 44] = [
+    const INPUTS: [&str; 45] = [
         // Never replaced, and extended only if it is a trace.
         "append",
         "base",
@@ -217,6 +217,7 @@ mod tests {
         "cities",
         "compose",
         "config",
+        "delayed",
         "delays",
         "files",
         "first",
