@@ -93,8 +93,8 @@ impl<'a> ServicePaths<'a> {
         backends.filter(move |address| self.pods.get(address) != Some(&client))
     }
 
-    /// Returns the impairment of the masqueraded requests from `client` to a port, or the reason
-    /// why there is none.
+    /// Returns the impairment of the masqueraded requests from `client` to a port. Fails with
+    /// the reason if no single impairment fits them.
     fn round_trip(
         &self,
         client: NodeIndex,

@@ -42,7 +42,7 @@ struct GraphDocument {
     /// Version of the format: `longhaul/v1`. Optional inside a plan.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     api_version: Located<String>,
-    /// Whether the round trips are estimates from one recording, which predictions then say.
+    /// Marks the round trips as estimates from one recording. Predictions show this mark.
     #[serde(default)]
     estimated: bool,
     /// Services with the resources that they request.

@@ -80,7 +80,7 @@ impl MeasurementRequest {
     }
 }
 
-/// Answers the requests in the object of `node`, until that is no longer watched.
+/// Answers the requests in the object of `node` until its watch ends.
 pub(super) async fn serve(
     api: Api<DynamicObject>,
     node: &str,

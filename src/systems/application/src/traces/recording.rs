@@ -79,7 +79,7 @@ impl Recording {
 /// The others come from a balancer or a browser.
 fn remove_fragments(orphans: &mut Vec<(u128, TracedCall)>, whole: &[TracedCall]) -> Vec<u128> {
     let key = |call: &TracedCall| (call.service, call.operation);
-    // How often an operation is called by a service, and how often without a parent.
+    // Counts the calls of each operation from a service, and those without a parent.
     let mut counts: HashMap<_, (usize, usize)> = HashMap::new();
     for (_, orphan) in orphans.iter() {
         counts.entry(key(orphan)).or_default().1 += 1;
