@@ -27,8 +27,6 @@ pub(super) struct Calibration {
     calls: BTreeMap<CallKey, Option<f64>>,
     without_span: BTreeMap<Server, Vec<(Name, f64)>>,
     operations: BTreeSet<Option<Name>>,
-    /// True if no call took a single round trip, as when the given time is that of one way.
-    pub(super) is_multiple: bool,
 }
 
 impl Calibration {
@@ -59,6 +57,13 @@ impl Calibration {
         }));
         let remote = calls.iter().filter(|(key, _)| far.calls[key].is_remote);
         let least = remote.filter_map(|(_, count)| *count).reduce(f64::min);
+        // A first call, or one on a new connection, may well take several.
+        let is_plain = |key: &CallKey| !key.is_first && !near.calls[key].has_handshakes;
+        if let Some(count) = least.filter(|count| *count >= 1.0 + MIN_GROWTH)
+            && calls.keys().any(is_plain)
+        {
+            return Err(TraceError::LongerDelay(count * rtt));
+        }
 
         let without_span = far.gaps.iter().filter_map(|(server, far)| {
             Some((
@@ -73,11 +78,6 @@ impl Calibration {
         Ok(Self {
             without_span: without_span.collect(),
             operations: operations.copied().collect(),
-            // A first call, or one on a new connection, may well take several.
-            is_multiple: least.is_some_and(|it| it >= 1.0 + MIN_GROWTH)
-                && calls
-                    .keys()
-                    .any(|key| !key.is_first && !near.calls[key].has_handshakes),
             calls,
         })
     }

@@ -77,6 +77,12 @@ pub enum TraceError {
     },
     #[error("the two recordings have no operation in common; send the same requests in both")]
     NothingInCommon,
+    /// Holds the least growth of any call, in milliseconds.
+    #[error(
+        "every call grew by at least {0:.0} ms; pass the time of both ways as --rtt. If each call \
+         does take several round trips, omit --delayed, and set `roundTrips` in the file"
+    )]
+    LongerDelay(f64),
 }
 
 /// An application, and what is known of the traces from which it was derived.
@@ -144,7 +150,6 @@ impl Traces {
             }
         }
         near.table.names = names;
-        near.omissions.has_only_multiples = calibration.is_multiple;
 
         // Long calls show more clearly which of them overlap.
         far.keep_network_calls();

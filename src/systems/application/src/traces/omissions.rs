@@ -29,8 +29,6 @@ pub struct Omissions {
     pub(super) local_stores: BTreeSet<String>,
     /// Operations with calls that the delayed recording lacks.
     pub(super) unmeasured: BTreeSet<String>,
-    /// True if every call has grown by several round trips.
-    pub(super) has_only_multiples: bool,
     /// Services that wait for the network without any span of a call.
     pub(super) unknown_waits: BTreeSet<String>,
 }
@@ -61,11 +59,6 @@ impl Omissions {
                  without spans, instrument its client",
                 list(&self.unknown_waits)
             ));
-        }
-        if self.has_only_multiples {
-            let hint =
-                "every call took several round trips; check that --rtt is not the time of one way";
-            lines.push(hint.to_owned());
         }
         lines
     }

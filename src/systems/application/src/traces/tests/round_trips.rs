@@ -272,11 +272,13 @@ fn pair_without_its_delay_is_refused() {
 }
 
 #[test]
-fn time_of_one_way_gets_a_warning() {
-    for (rtt, warnings) in [(100.0, 0), (200.0, 1)] {
-        let found = calibrated(&orders(8, 0.0, 0.0), &orders(8, rtt, rtt)).unwrap();
-        assert_eq!(found.omissions.unmeasured().len(), warnings);
-    }
+fn time_of_one_way_is_refused() {
+    let near = orders(8, 0.0, 0.0);
+    let right = calibrated(&near, &orders(8, 100.0, 100.0)).unwrap();
+    assert_eq!(right.omissions.unmeasured().len(), 0);
+
+    let error = calibrated(&near, &orders(8, 200.0, 200.0)).unwrap_err();
+    assert!(error.to_string().contains("at least 200 ms"), "{error}");
 }
 
 #[test]
