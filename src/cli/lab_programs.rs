@@ -14,12 +14,12 @@ use super::shared_args::{MatrixInputArgs, read_text};
 use longhaul_console::output;
 use longhaul_core::formats;
 use longhaul_core::message::Message;
-use longhaul_core::topology::NodeName;
 use longhaul_experiment_kinds::programs::lab_supervisor::{
     self, LabProgramsError, ProgramFileLifetime, ProgramsSection,
 };
 use longhaul_netns::program_control;
 use longhaul_netns::program_control::{ProgramState, ProgramStatus};
+use longhaul_network::intended::IntendedNetwork;
 
 /// Number of lines of each log that are shown if the programs fail to start.
 const LOG_LINES: usize = 20;
@@ -27,13 +27,13 @@ const LOG_LINES: usize = 20;
 /// Reads the programs of the input file. Returns `None` if it has none.
 pub(super) fn from_input(
     input: &MatrixInputArgs,
-    nodes: &[NodeName],
+    network: &IntendedNetwork,
 ) -> anyhow::Result<Option<ProgramsSection>> {
     let Some(file) = input.impairment_file() else {
         return Ok(None);
     };
     let text = read_text(file)?;
-    Ok(ProgramsSection::parse(file, text, input.stem(), nodes)?)
+    Ok(ProgramsSection::parse(file, text, input.stem(), network)?)
 }
 
 /// Starts the programs, and returns the folder of their logs. If they fail, prints the logs that

@@ -63,7 +63,7 @@ pub(super) fn bring_up(
     check_host_names(matrix.names())?;
     let is_for_test = matches!(files, ProgramFileLifetime::Temporary);
     let nesting = longhaul_netns::check_nesting(is_for_test)?;
-    let programs = lab_programs::from_input(&args.matrix, matrix.names())?;
+    let programs = lab_programs::from_input(&args.matrix, intended)?;
     let outside = args.outside.then(HostNetworkAccess::here).transpose()?;
     let has_no_resolver = outside
         .as_ref()

@@ -69,7 +69,7 @@ fn rejects_bad_commands() {
         ("{name: db, on: a", "{on: a", "plan.yaml:12:7: each program in `start` needs a name"),
         ("name: db", "name: a/b",
          "plan.yaml:12:14: `a/b` … not a valid folder name … letters, digits"),
-        ("on: a, run: \"db", "on: c, run: \"db", "plan.yaml:12:22: there is no node `c` in two … a, b"),
+        ("on: a, run: \"db", "on: c, run: \"db", "plan.yaml:12:22: in two: there is no node and no region called `c` … a, b"),
         ("on: [a, b]", "on: [a, a]", "plan.yaml:13:15: there are two nodes called `a`"),
         ("on: [a, b]", "on: []", "plan.yaml:13:15: there must be at least one node"),
         ("memory: 1Mi", "memory: much", "plan.yaml:12:70: `much` … not a valid amount of memory … 150m"),

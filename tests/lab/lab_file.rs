@@ -158,7 +158,7 @@ fn failing_program_aborts_lab_up() {
             ),
             (
                 "  start: [{name: web, on: c, run: 'true'}]\n",
-                "lab.yaml:4:27: there is no node `c` in the lab; known names: a, b",
+                "lab.yaml:4:27: in the lab: there is no node and no region called `c`; known names: a, b",
             ),
             (
                 "  start: [{name: web, run: 'sleep {duration}'}]\n",

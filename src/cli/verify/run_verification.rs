@@ -190,7 +190,7 @@ pub(super) fn run(
     let is_own_lab = matches!(subject, Subject::TemporaryLab);
     let (mut testbed, programs) = match subject {
         Subject::TemporaryLab => {
-            let programs = lab_programs::from_input(&args.matrix, matrix.names())?;
+            let programs = lab_programs::from_input(&args.matrix, intended)?;
             (bring_up(args, intended, &progress)?, programs)
         }
         Subject::InForce(testbed) => (*testbed, None),

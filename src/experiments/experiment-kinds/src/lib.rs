@@ -17,6 +17,7 @@ pub mod domains;
 mod drawn_order;
 mod latency_distribution;
 mod node_capacities;
+mod node_selection;
 pub mod placement;
 pub mod programs;
 pub mod rescheduling;

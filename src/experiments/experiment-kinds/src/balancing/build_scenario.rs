@@ -8,7 +8,6 @@ use longhaul_network::intended::is_impairment_file;
 use longhaul_policies::balance::Qos;
 
 use super::measured_times::MeasuredTimes;
-use super::node_assignment::find;
 use super::plan_schema::{
     BalancingDocument, ClientGroupDocument, ClientsDocument, EventDocument, InstanceNodesDocument,
     InstancesDocument, PlanSections, ServiceDocument,
@@ -17,6 +16,8 @@ use super::{
     BalancingScenario, ClientGroup, ClientSettings, ConnectionMode, InstancePlacement,
     NodeSelection, QueueDiscipline, RequestSource, ServiceSettings, TimelineEvent, TracedRequest,
 };
+use crate::node_capacities::known;
+use crate::node_selection::{add_new, select, select_all};
 use crate::shared_plan_fields::{
     MAX_DURATION, ServiceTimeDocument, bounded, cores, event_matrix, profile, service_time, trace,
     unknown, word,
@@ -208,11 +209,11 @@ fn entry(
             return Err((at.spot, PlanErrorKind::NoneOf("node")).into());
         }
         Some(at) => {
-            let names = at
-                .value
-                .iter()
-                .map(|name| node(&name.value, name.spot, input.topologies));
-            Some(names.collect::<Result<Vec<_>, _>>()?)
+            let mut nodes = Vec::new();
+            for name in &at.value {
+                add_new(&mut nodes, select(&name.value, name.spot, input.topologies)?);
+            }
+            Some(nodes)
         }
     };
     let is_timed = document.arrivals.is_some() || !document.stages.is_empty();
@@ -277,7 +278,8 @@ fn instances(
             match document {
                 InstanceNodesDocument::Names(names) => {
                     for name in names {
-                        placed.push((node(&name.value, name.spot, topologies)?, default_cores));
+                        let nodes = select(&name.value, name.spot, topologies)?;
+                        placed.extend(nodes.into_iter().map(|node| (node, default_cores)));
                     }
                 }
                 InstanceNodesDocument::Instances(instances) => {
@@ -286,7 +288,8 @@ fn instances(
                             None => default_cores,
                             given => cores(given.as_ref())?,
                         };
-                        placed.push((node(&name.value, name.spot, topologies)?, own));
+                        let nodes = select(&name.value, name.spot, topologies)?;
+                        placed.extend(nodes.into_iter().map(|node| (node, own)));
                     }
                     // Sort by name, because overrides and sweeps also sort the fields of a value.
                     placed.sort();
@@ -322,12 +325,7 @@ fn node(
     let parsed: NodeName = name
         .parse()
         .map_err(|_| unknown(location, "node", name, String::new()))?;
-    for topology in topologies {
-        if find(&topology.matrix, &parsed).is_none() {
-            let known = crate::shared_plan_fields::node_hint(topology, name);
-            return Err(unknown(location, "node", name, known));
-        }
-    }
+    known(&parsed, location, topologies)?;
     Ok(parsed)
 }
 
@@ -372,10 +370,7 @@ fn crowd(
     let each = each(document.each, location)?;
     let nodes = match (document.nodes, document.on.as_slice()) {
         (Some(count), []) if count > 0 => NodeSelection::Drawn(count),
-        (None, names @ [_, ..]) => {
-            let names = names.iter().map(|name| node(name, location, topologies));
-            NodeSelection::Named(names.collect::<Result<_, _>>()?)
-        }
+        (None, names @ [_, ..]) => NodeSelection::Named(select_all(names, location, topologies)?),
         _ => {
             let problem = PlanErrorKind::NoneOf("node; write `nodes: 15` or `on: [a, b]`");
             return Err((location, problem));

@@ -44,8 +44,8 @@ struct LabFile {
 }
 
 impl LabPrograms {
-    /// Parses the programs of a lab file for these nodes. Returns `None` if it has none.
-    pub fn parse(file: &Path, text: &str, nodes: &[NodeName]) -> Result<Option<Self>, PlanError> {
+    /// Parses the programs of a lab file for these nodes and regions. Returns `None` if it has none.
+    pub fn parse(file: &Path, text: &str, nodes: &[NodeName], regions: &Regions) -> Result<Option<Self>, PlanError> {
         let in_file = |error: PlanError| error.in_file(file);
         let document: LabFile = parse_all(text.as_bytes()).map_err(in_file)?;
         let Some(section) = document.programs else {
@@ -58,7 +58,7 @@ impl LabPrograms {
             matrix: DelayMatrix::new(nodes.to_vec(), delays)
                 .map_err(|error| in_file((section.spot, error.into()).into()))?,
             impaired: None,
-            regions: Regions::default(),
+            regions: regions.clone(),
         };
         let programs = build::in_lab(&section, &nodes).map_err(in_file)?;
         let folder = file.parent().unwrap_or(Path::new("")).to_path_buf();

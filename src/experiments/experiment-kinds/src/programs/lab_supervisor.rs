@@ -21,6 +21,7 @@ use longhaul_experiment::plan::PlanError;
 use longhaul_experiment::run::DirectoryError;
 use longhaul_netns::program_control::ControlSocket;
 use longhaul_netns::{Lab, program_control};
+use longhaul_network::intended::{IntendedNetwork, Regions};
 use longhaul_testbed::network_namespace::NodeNamespaces;
 use longhaul_testbed::{Testbed, TestbedError};
 
@@ -84,6 +85,7 @@ pub enum ProgramFileLifetime {
 pub struct ProgramsSection {
     file: PathBuf,
     text: String,
+    regions: Regions,
     programs: LabPrograms,
     stem: String,
     pub notes: Vec<Message>,
@@ -94,6 +96,7 @@ struct StartProgramsRequest {
     lab: String,
     file: PathBuf,
     text: String,
+    regions: Regions,
     /// Directory for the programs' logs.
     run: PathBuf,
 }
@@ -105,9 +108,11 @@ impl ProgramsSection {
         file: &Path,
         text: String,
         stem: String,
-        nodes: &[NodeName],
+        network: &IntendedNetwork,
     ) -> Result<Option<Self>, LabProgramsError> {
-        let Some(mut programs) = LabPrograms::parse(file, &text, nodes)? else {
+        let nodes = network.matrix().names();
+        let regions = network.regions();
+        let Some(mut programs) = LabPrograms::parse(file, &text, nodes, regions)? else {
             return Ok(None);
         };
         let excluded = programs.use_checkout()?;
@@ -115,6 +120,7 @@ impl ProgramsSection {
         Ok(Some(Self {
             file: file.to_path_buf(),
             text,
+            regions: regions.clone(),
             notes: programs
                 .warnings()
                 .chain(note)
@@ -148,6 +154,7 @@ impl ProgramsSection {
             lab: lab.to_owned(),
             file: std::path::absolute(&self.file).map_err(LabProgramsError::LabFile)?,
             text: self.text.clone(),
+            regions: self.regions.clone(),
             run: fs::canonicalize(&run).map_err(LabProgramsError::LogFolder)?,
         };
         let mut command = longhaul_testbed::own_process::own_program();
@@ -211,7 +218,7 @@ fn supervise(
     let result = StartupLog::around(|| detach(&mut status_pipe)).and_then(|log| {
         let mut log = Some(log);
         let names: Vec<NodeName> = lab.nodes().iter().map(|node| node.name.clone()).collect();
-        let mut programs = LabPrograms::parse(&request.file, &request.text, &names)?
+        let mut programs = LabPrograms::parse(&request.file, &request.text, &names, &request.regions)?
             .ok_or(LabProgramsError::NoPrograms)?;
         programs.use_checkout()?;
         longhaul_netns::watch_connections(folder).map_err(LabProgramsError::WatchSockets)?;

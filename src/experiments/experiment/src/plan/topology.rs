@@ -7,7 +7,7 @@ use longhaul_core::topology::{NameError, NodeIndex, NodeName};
 use longhaul_core::units::{Delay, Rtt};
 use longhaul_core::yaml::{self, FromStrValue, Located, YamlLocation};
 use longhaul_formats::generate::{Cities, Random, Regions, parse_cities};
-use longhaul_formats::{ReadError, ReadOptions};
+use longhaul_formats::{ReadError, ReadOptions, cloud_selection};
 use longhaul_matrix::DelayMatrix;
 use longhaul_network::intended::is_impairment_file;
 use longhaul_network::intended::{self, IntendedNetwork, PathRule, TcpSettings};
@@ -28,7 +28,7 @@ pub struct Topology {
     pub matrix: DelayMatrix,
     /// The whole network, if it has more than delays: other impairments, an MTU or TCP settings.
     pub impaired: Option<IntendedNetwork>,
-    /// Groups of nodes that events may name.
+    /// Groups of nodes that the plan may name.
     pub regions: intended::Regions,
     /// The reason for which a new plan may not use the topology's file.
     pub refusal: Option<String>,
@@ -105,6 +105,9 @@ pub(crate) fn topology(
     if document.each.is_some() {
         add_copies(&mut regions, matrix.names());
     }
+    if document.has_generated_regions() {
+        regions.add_cloud_regions(matrix.names());
+    }
 
     Ok(Topology {
         name,
@@ -158,6 +161,12 @@ impl TopologyDocument {
         fields
             .into_iter()
             .filter_map(|(name, value)| Some((name, value.as_ref()?)))
+    }
+
+    /// Returns `true` if the nodes are generated for regions, and named after them.
+    fn has_generated_regions(&self) -> bool {
+        let file = self.matrix.as_ref();
+        self.regions.is_some() || file.is_some_and(|file| cloud_selection(&file.value).is_some())
     }
 
     pub(crate) fn warning(&self) -> Option<String> {

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
+use serde::{Deserialize, Serialize};
+
 use super::error::{ImpairmentFileErrorKind, LocatedFileError};
 use super::file_syntax::{ImpairmentDocument, RegionDelays};
 use super::rule_field_types::NodeSelector;
@@ -17,7 +19,7 @@ use longhaul_shaping::Topology;
 pub(super) const REGION: &str = "region:";
 
 /// Groups of nodes that rules may name.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Regions {
     /// Name of each region, with a membership flag per node.
     all: Vec<(String, Vec<bool>)>,
@@ -49,8 +51,8 @@ impl Regions {
         }
     }
 
-    /// Adds the regions of a built-in cloud network that have several of these nodes.
-    pub(super) fn add_cloud_regions(&mut self, names: &[NodeName]) {
+    /// Adds the region of each node with a generated name such as `us-east-1-n2`.
+    pub fn add_cloud_regions(&mut self, names: &[NodeName]) {
         let regions: BTreeSet<&str> = names.iter().filter_map(cloud_region).collect();
         for region in regions {
             let inside = names.iter().map(|name| cloud_region(name) == Some(region));

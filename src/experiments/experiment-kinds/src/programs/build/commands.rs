@@ -6,7 +6,7 @@ use super::super::command_template::{split, whole};
 use super::super::node_command::{CommandLine, NodeCommand};
 use super::super::plan_schema::{CommandDocument, NodeNameList};
 use super::{invalid, number};
-use crate::shared_plan_fields::unknown;
+use crate::node_selection::select_all;
 use longhaul_core::sanitize::shown_path;
 use longhaul_core::topology::NodeName;
 use longhaul_core::yaml::{Located, YamlLocation};
@@ -87,41 +87,31 @@ pub(super) fn refused_fields(
     Ok(())
 }
 
-/// Resolves node names, which every topology must have. `None` means all nodes.
+/// Resolves the names of nodes and regions. `None` means all nodes.
 pub(super) fn resolve_nodes(
     on: Option<&Located<NodeNameList>>,
     topologies: &[Topology],
 ) -> Result<Option<Vec<NodeName>>, LocatedPlanError> {
-    let Some(Located { value, spot }) = on else {
+    let Some(on) = on else {
         return Ok(None);
     };
-    if value.0.is_empty() {
-        return Err((*spot, PlanErrorKind::NoneOf("node")));
+    select_all(distinct_names(on)?, on.spot, topologies).map(Some)
+}
+
+/// Returns the names of a list. Fails if it is empty or repeats a name.
+pub(super) fn distinct_names(list: &Located<NodeNameList>) -> Result<&[String], LocatedPlanError> {
+    let names = &list.value.0;
+    if names.is_empty() {
+        return Err((list.spot, PlanErrorKind::NoneOf("node")));
     }
-    let mut nodes = Vec::new();
-    for name in &value.0 {
-        for topology in topologies {
-            if topology
-                .matrix
-                .names()
-                .iter()
-                .all(|other| other.as_str() != name)
-            {
-                let known = crate::shared_plan_fields::node_hint(topology, name);
-                return Err(unknown(*spot, "node", name, known));
-            }
-        }
-        let node: NodeName = name
-            .parse()
-            .map_err(|_| unknown(*spot, "node", name, String::new()))?;
-        if nodes.contains(&node) {
+    for (index, name) in names.iter().enumerate() {
+        if names[..index].contains(name) {
             let name = name.clone();
             let what = "nodes";
-            return Err((*spot, PlanErrorKind::Twice { what, name }));
+            return Err((list.spot, PlanErrorKind::Twice { what, name }));
         }
-        nodes.push(node);
     }
-    Ok(Some(nodes))
+    Ok(names)
 }
 
 /// Collects the paths of all `files:` fields, which must be inside the plan's folder.

@@ -5,11 +5,12 @@ use serde_json::Value;
 use super::super::events::{ActionKind, ProgramEvent, TimelineEvent};
 use super::super::fault::{Fault, FaultEffect, FaultTarget};
 use super::super::plan_schema::{CommandDocument, EventDocument, NodeNameList, WordList};
-use super::commands::{command, resolve_nodes};
+use super::commands::{command, distinct_names, resolve_nodes};
 use super::{EventScope, invalid, service};
+use crate::node_selection::{add_new, select};
 use longhaul_core::yaml::{Located, YamlLocation};
 use longhaul_experiment::link_change_event::LinkChangeEvent;
-use longhaul_experiment::plan::{LocatedPlanError, PlanErrorKind, plain_text};
+use longhaul_experiment::plan::{LocatedPlanError, plain_text};
 
 /// Builds the timeline event with this number.
 pub(super) fn change(
@@ -51,10 +52,11 @@ pub(super) fn change(
     if let Some(skew) = &event.skew {
         changes.push(begin(FaultEffect::Skew(skew.0), event.on.as_ref(), scope)?);
     }
-    changes.pop().filter(|_| changes.is_empty()).ok_or_else(|| {
+    let Ok([change]) = <[_; 1]>::try_from(changes) else {
         let kinds = "link, partition, kill, pause, resume, restart, start, powerLoss, skew or run";
-        invalid(location, format!("an event needs exactly one of {kinds}"))
-    })
+        return Err(invalid(location, format!("an event needs exactly one of {kinds}")));
+    };
+    Ok(change)
 }
 
 fn check_fields(event: &EventDocument, location: YamlLocation) -> Result<(), LocatedPlanError> {
@@ -180,35 +182,19 @@ fn role(name: &str, scope: &EventScope) -> Option<usize> {
     scope.roles.iter().position(|role| role.name == name)
 }
 
-/// Resolves the names of roles, and of nodes that every topology has.
+/// Resolves the names of roles, nodes and regions.
 pub(super) fn targets(
     at: &Located<NodeNameList>,
     scope: &EventScope,
 ) -> Result<Vec<FaultTarget>, LocatedPlanError> {
-    if at.value.0.is_empty() {
-        return Err((at.spot, PlanErrorKind::NoneOf("node")));
-    }
     let mut targets = Vec::new();
-    for name in &at.value.0 {
-        let found = if let Some(role) = role(name, scope) {
-            vec![FaultTarget::Role(role)]
+    for name in distinct_names(at)? {
+        if let Some(role) = role(name, scope) {
+            targets.push(FaultTarget::Role(role));
         } else {
-            let value = WordList(vec![name.clone()]);
-            let location = at.spot;
-            let nodes = resolve_nodes(
-                Some(&Located {
-                    value,
-                    spot: location,
-                }),
-                scope.topologies,
-            )?;
-            nodes.into_iter().flatten().map(FaultTarget::Node).collect()
-        };
-        if found.iter().any(|target| targets.contains(target)) {
-            let (what, name) = ("nodes", name.clone());
-            return Err((at.spot, PlanErrorKind::Twice { what, name }));
+            let nodes = select(name, at.spot, scope.topologies)?;
+            add_new(&mut targets, nodes.into_iter().map(FaultTarget::Node));
         }
-        targets.extend(found);
     }
     Ok(targets)
 }

@@ -57,19 +57,26 @@ pub(super) struct PathSelection {
 impl NameScope {
     /// Creates the scope of a fixed set of nodes, each in at most one of `regions`.
     pub fn new(nodes: &[Node], regions: &Regions) -> Self {
-        let members = nodes.iter().enumerate().map(|(index, node)| LookupNode {
-            name: node.name.clone(),
-            service: None,
-            region: regions
-                .iter()
-                .find(|(_, inside)| inside.get(index) == Some(&true))
-                .map(|(name, _)| name.to_owned()),
-        });
         Self {
             nodes: nodes.to_vec(),
-            members: members.collect(),
+            members: fixed_members(nodes.iter().map(|node| &node.name), regions),
             ..Self::default()
         }
+    }
+
+    /// Returns those of `nodes` that a name or a pattern selects in a command such as `partition`.
+    pub fn select(
+        nodes: &[NodeName],
+        regions: &Regions,
+        name: &str,
+    ) -> Result<Vec<NodeName>, ImpairmentFileErrorKind> {
+        let scope = Self {
+            members: fixed_members(nodes.iter(), regions),
+            ..Self::default()
+        };
+        let side = scope.resolve(&[name.to_owned()], regions, &BTreeMap::new())?;
+        let selected = scope.members.iter().filter(|node| side.contains(node));
+        Ok(selected.map(|node| node.name.clone()).collect())
     }
 
     pub(super) fn peers(&self, from: NodeIndex) -> impl Iterator<Item = NodeIndex> + use<> {
@@ -200,6 +207,22 @@ impl NameScope {
             entry.map(|entry| RuleEndpoint::entries([entry.as_str()]))
         }
     }
+}
+
+/// Gives each node the first of `regions` that contains it.
+fn fixed_members<'a>(
+    names: impl Iterator<Item = &'a NodeName>,
+    regions: &Regions,
+) -> Vec<LookupNode> {
+    let members = names.enumerate().map(|(index, name)| LookupNode {
+        name: name.clone(),
+        service: None,
+        region: regions
+            .iter()
+            .find(|(_, inside)| inside.get(index) == Some(&true))
+            .map(|(name, _)| name.to_owned()),
+    });
+    members.collect()
 }
 
 impl RuleEndpoint {
