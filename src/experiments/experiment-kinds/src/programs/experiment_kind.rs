@@ -10,6 +10,7 @@ use super::fault::FaultKind;
 use super::figures::ProgramsReportParameters;
 use super::referenced_files::dependencies;
 use super::{ProgramsScenario, figures};
+use longhaul_core::units::Moment;
 use longhaul_experiment::kind_traits::{
     CommandDependencies, ExperimentKind, FigureInput, KindReportSections, RealProcessScenario,
     ReportParameters, Scenario, SimulationResult, Trial, TrialClock, TrialError,
@@ -149,6 +150,10 @@ impl KindReportSections for ProgramsReportParameters {
 
     fn figures(&self, input: &FigureInput) -> Vec<Block> {
         figures::figures(self, input)
+    }
+
+    fn timeline(&self) -> &[(Moment, String)] {
+        &self.events
     }
 
     fn shared(&self) -> &'static str {

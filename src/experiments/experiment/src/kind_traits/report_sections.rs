@@ -164,6 +164,11 @@ pub trait KindReportSections: Debug + Send + Sync {
     /// as "solve the same problem".
     fn shared(&self) -> &'static str;
 
+    /// Returns the events that a summary lists, each with the nodes that its names have selected.
+    fn timeline(&self) -> &[(Moment, String)] {
+        &[]
+    }
+
     /// Returns a caveat about simulations of this kind that replaces the default one.
     fn caveat(&self) -> Option<&'static str> {
         None

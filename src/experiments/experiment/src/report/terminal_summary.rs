@@ -42,6 +42,9 @@ struct TerminalTable {
     rows: Vec<Vec<String>>,
 }
 
+/// Maximum number of events that a summary lists.
+const MAX_EVENTS: usize = 6;
+
 /// Spaces between columns.
 const GAP: usize = 2;
 
@@ -236,6 +239,10 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
         )));
         text = format!("\n\n{}; report.html has {all}\n", main.legend());
     }
+    for line in timeline(results) {
+        let _ = writeln!(text, "{line}");
+        brief.push(Message::result(line));
+    }
     if judged.iter().any(answer::has_interval) {
         let _ = writeln!(text, "{}", answer::INTERVAL_LEGEND);
     }
@@ -284,6 +291,26 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
         brief,
         answer: answer::closing_line(results, &main, judged),
     }
+}
+
+/// Lists the first events of the plan as written.
+fn timeline(results: &RunResults) -> Vec<String> {
+    let events = results.written().kind_sections().timeline();
+    let mut lines: Vec<String> = events
+        .iter()
+        .take(MAX_EVENTS)
+        .map(|(at, event)| format!("at {at}: {}", OneLine(event)))
+        .collect();
+    if events.len() > MAX_EVENTS {
+        let others = counted(events.len() - MAX_EVENTS, "later event");
+        lines.push(format!("and {others}; report.html lists them"));
+    }
+
+    let mut points = results.description.points.iter();
+    if !lines.is_empty() && points.any(|point| point.kind_sections().timeline() != events) {
+        lines.push("these are the events of the plan as written; the sweep varies them".to_owned());
+    }
+    lines
 }
 
 /// Explains why a sweep runs fewer trials than it has.

@@ -345,3 +345,27 @@ requests: {get: {to: a, then: [{to: b, times: 2}]}}
     let (_, summary, _) = compose(folder.path());
     assert_has(&summary, &["traffic cost: 0.375 KB·ms"]);
 }
+
+#[test]
+fn summary_says_what_a_partition_cuts() {
+    let plan = "apiVersion: longhaul/v1
+name: it
+testbed: lab
+topologies: [{regions: {regions: 2, nodes: 2}}]
+strategies: [{name: only}]
+programs: {duration: 5s, load: [{on: r1, run: 'true'}]}
+timeline:
+  - {at: 1s, do: {partition: r1}}
+  - {at: 2s, do: {partition: [r2-n1, r2-n2]}}
+";
+    let folder = tempfile::tempdir().expect("a folder");
+    run_plan(plan, 0, folder.path());
+    let (_, summary, _) = compose(folder.path());
+    assert_has(
+        &summary,
+        &[
+            "at 1s: partition between r1-n1, r1-n2 and all others\n",
+            "at 2s: partition between r2-n1 and r2-n2\n",
+        ],
+    );
+}
