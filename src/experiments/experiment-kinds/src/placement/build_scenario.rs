@@ -76,16 +76,10 @@ fn services(
             let file = path.file_name().unwrap_or_default();
             let name = path.display().to_string();
             let application = Application::parse(&name, &input.read(path)?)?;
-            if !application.pinned.is_empty() {
-                input.warn(&format!(
-                    "{name}: a plan for placement also moves the pinned services ({}); use one for \
-                     rescheduling to keep them in place",
-                    application.pinned_names().join(", ")
-                ));
-            }
             Ok(ServiceSource::Graph {
                 file: file.to_string_lossy().into_owned(),
                 graph: application.graph,
+                pinned: application.pinned,
             })
         }
         ServicesDocument::Generated(generated) => {

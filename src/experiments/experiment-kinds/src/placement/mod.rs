@@ -26,7 +26,7 @@ pub(crate) use metrics::{ALIKE_METRICS, METRICS};
 pub(crate) use random_graph::RandomGraphSettings;
 
 use longhaul_core::units::{Delay, Span};
-use longhaul_policies::placement::problem::Weights;
+use longhaul_policies::placement::problem::{ServiceIndex, Weights};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct PlacementScenario {
@@ -49,7 +49,12 @@ pub struct PlacementScenario {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ServiceSource {
     /// A graph from a file.
-    Graph { file: String, graph: ServiceGraph },
+    Graph {
+        file: String,
+        graph: ServiceGraph,
+        /// The services that stay where they start.
+        pinned: Vec<ServiceIndex>,
+    },
     /// A random graph, different in each repetition.
     Generated(RandomGraphSettings),
     /// A group of identical services, like the pods of the network-aware scheduler study.
@@ -80,10 +85,18 @@ pub enum InitialPlacement {
     /// Each service starts on a random node with enough free capacity, or on the emptiest node if
     /// there is none.
     Fitting,
+    /// Only pinned services have a node at the start, which is that of `Spread`.
     Nowhere,
 }
 
 impl PlacementScenario {
+    fn pinned(&self) -> &[ServiceIndex] {
+        match &self.services {
+            ServiceSource::Graph { pinned, .. } => pinned,
+            ServiceSource::Generated(_) | ServiceSource::Alike { .. } => &[],
+        }
+    }
+
     /// Returns `true` if all services are identical members of one group.
     pub fn is_alike(&self) -> bool {
         matches!(self.services, ServiceSource::Alike { .. })

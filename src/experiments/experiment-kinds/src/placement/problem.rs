@@ -36,21 +36,25 @@ pub(super) fn problem(
         .iter()
         .map(|name| capacities.host(name))
         .collect();
-    let initial = initial_placement(
-        scenario.start,
-        &graph.services,
-        &hosts,
-        trial.streams,
-        order,
-    );
+    let start = |kind| initial_placement(kind, &graph.services, &hosts, trial.streams, order);
+    let mut initial = start(scenario.start);
+    let pinned = scenario.pinned();
+    if scenario.start == InitialPlacement::Nowhere && !pinned.is_empty() {
+        let spread = start(InitialPlacement::Spread);
+        for service in pinned {
+            initial[*service] = spread[*service];
+        }
+    }
+
     let services = graph
         .services
         .into_iter()
         .zip(initial)
-        .map(|(service, current)| Service {
+        .enumerate()
+        .map(|(index, (service, current))| Service {
             name: service.name,
             demand: vec![service.cpu, service.memory],
-            allowed: None,
+            allowed: pinned.contains(&index).then(|| Vec::from_iter(current)),
             current,
             group: 0,
         });

@@ -57,9 +57,18 @@ pub(super) fn describe(scenario: &PlacementScenario) -> Vec<(String, String)> {
 
 fn services(services: &ServiceSource) -> String {
     match services {
-        ServiceSource::Graph { file, graph } => {
+        ServiceSource::Graph { file, graph, pinned } => {
             let count = graph.services.len();
-            format!("{file}: {count} services, {} calls", graph.calls())
+            let text = format!("{file}: {count} services, {} calls", graph.calls());
+            let names: Vec<&str> = pinned
+                .iter()
+                .map(|service| graph.services[*service].name.as_str())
+                .collect();
+            if names.is_empty() {
+                text
+            } else {
+                format!("{text}; pinned: {}", names.join(", "))
+            }
         }
         ServiceSource::Generated(settings) => {
             let callers = match settings.callers {

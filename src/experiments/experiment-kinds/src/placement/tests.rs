@@ -15,6 +15,18 @@ use longhaul_formats::ReadError;
 const SOCIAL: &str = include_str!("../../../../../graphs/social-network.yaml");
 const TRADE: &str = include_str!("../../../../../matrices/trade.csv");
 
+/// A service that sends 2 kB to one pinned store and 1 kB to another.
+const STORES: &str = "apiVersion: longhaul/v1
+services:
+  - {name: db, cpu: 1, memory: 1, pinned: true}
+  - {name: cache, cpu: 1, memory: 1, pinned: true}
+  - {name: web, cpu: 1, memory: 1}
+requests:
+  get:
+    to: web
+    then: [{to: db, requestBytes: 2000}, {to: cache, requestBytes: 1000}]
+";
+
 fn load(text: &str) -> Result<Plan, PlanError> {
     Plan::load(
         Path::new("plan.yaml"),
@@ -22,6 +34,7 @@ fn load(text: &str) -> Result<Plan, PlanError> {
             Ok(match path.to_str() {
                 Some("plan.yaml") => text.as_bytes().to_vec(),
                 Some("social.yaml") => SOCIAL.as_bytes().to_vec(),
+                Some("stores.yaml") => STORES.as_bytes().to_vec(),
                 Some("trade.csv") => TRADE.as_bytes().to_vec(),
                 _ => b"0,10,20\n10,0,30\n20,30,0\n".to_vec(),
             })
@@ -251,4 +264,21 @@ fn ilp_outcome(max: u32) -> TrialOutcome {
     let topology = "{name: t, random: {nodes: 3, base: 2ms, addition: 1ms}, seed: 1}";
     let alike = "  services: {alike: {count: [4], cpu: 100, memory: 64}}\n  nodes: {cpu: 1000, memory: 1024}\n  start: nowhere\n";
     first(&text(topology, &strategy, alike))
+}
+
+/// The stores start on different nodes, 10 ms apart. Packing all three services would cost nothing,
+/// whereas `web` beside `db` costs 1 kB × 10 ms.
+#[test]
+fn pinned_services_stay_where_they_start() {
+    for start in ["spread", "nowhere"] {
+        let placement = format!(
+            "  services: {{graph: stores.yaml}}\n  nodes: {{cpu: 10, memory: 10}}\n  \
+             weights: {{request: 1, response: 0}}\n  start: {start}\nrepetitions: 3\n"
+        );
+        let topology = "{uniform: {nodes: 3, delay: 10ms}}";
+        let plan = load(&text(topology, "{policy: search}", &placement)).expect("a plan");
+        for trial in plan.trials() {
+            check(&run(&trial), &[("cost", 10.0), ("nodes", 2.0)]);
+        }
+    }
 }

@@ -206,6 +206,11 @@ const CORRECTIONS: &[Correction] = &[
         error: "a `rate` without a `queue` held 1,000 packets, or TCP's buffers could not fill it",
         affects: plans::limits_rates,
     },
+    Correction {
+        rules: Rules(9),
+        error: "placers moved pinned services",
+        affects: |plan| plan.has("placement") && plan.fields("pinned").contains(&&true.into()),
+    },
 ];
 
 /// The errors that affect a stored run. It is displayed as a list of them.

@@ -140,6 +140,12 @@ const AFFECTED: &[(u32, &str, &str, [&str; 2])] = &[
         "topologies: [{loss: 5%, lossCorrelation: 25%}]",
         ["lossCorrelation", "jitter"],
     ),
+    (
+        8,
+        "moved pinned",
+        "placement: {services: [{pinned: true}]}",
+        ["true", "false"],
+    ),
 ];
 
 #[test]
