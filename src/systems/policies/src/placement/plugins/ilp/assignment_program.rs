@@ -3,6 +3,7 @@
 
 use good_lp::{Constraint, Expression, ProblemVariables, Variable, variable};
 
+use crate::placement::TimeUp;
 use crate::placement::problem::ServiceIndex;
 use crate::placement::sequential_scheduling::Cluster;
 use longhaul_core::topology::NodeIndex;
@@ -93,7 +94,7 @@ impl AssignmentProgram {
     }
 
     /// Solves for the fraction of each service assigned to each candidate node, or returns `None`
-    /// if the solver fails.
+    /// if the solver finds no solution in time.
     ///
     /// Tries three variants in turn: all services placed within the delay bound, all services
     /// placed, and as many as possible placed.
@@ -102,11 +103,12 @@ impl AssignmentProgram {
         backend: SolverBackend,
         integral: bool,
         bound_ms: Option<f64>,
+        time_up: TimeUp<'_>,
     ) -> Option<Vec<Vec<f64>>> {
         bound_ms
-            .and_then(|bound| self.solve_once(backend, integral, true, Some(bound)))
-            .or_else(|| self.solve_once(backend, integral, true, None))
-            .or_else(|| self.solve_once(backend, integral, false, None))
+            .and_then(|bound| self.solve_once(backend, integral, true, Some(bound), time_up))
+            .or_else(|| self.solve_once(backend, integral, true, None, time_up))
+            .or_else(|| self.solve_once(backend, integral, false, None, time_up))
     }
 
     fn solve_once(
@@ -115,6 +117,7 @@ impl AssignmentProgram {
         integral: bool,
         place_all: bool,
         bound_ms: Option<f64>,
+        time_up: TimeUp<'_>,
     ) -> Option<Vec<Vec<f64>>> {
         if self.nodes.iter().any(Vec::is_empty) && place_all {
             return None;
@@ -164,7 +167,8 @@ impl AssignmentProgram {
         }
         let outputs: Vec<Variable> = shares.iter().flatten().copied().collect();
         let mut values = backend
-            .maximise(variables, objective, constraints, &outputs)?
+            .maximise(variables, objective, constraints, &outputs, time_up)?
+            .values
             .into_iter();
         Some(
             self.nodes

@@ -9,7 +9,7 @@ mod solver;
 use crate::parameters::{Definition, Kind, Value};
 use crate::placement::problem::ServiceIndex;
 use crate::placement::sequential_scheduling::{Cluster, Scorer};
-use crate::placement::{Policy, Setting, TimeUp};
+use crate::placement::{NO_DEADLINE, Policy, Setting, TimeUp};
 use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 
@@ -111,17 +111,18 @@ impl IlpPlugin {
     }
 
     /// Solves the [`AssignmentProgram`] program. Returns `None` if it is too large or the solver
-    /// fails.
+    /// finds no solution in time.
     fn solve_assignment(
         &self,
         cluster: &Cluster<'_>,
         pods: &[ServiceIndex],
+        time_up: TimeUp<'_>,
     ) -> Option<Vec<Option<NodeIndex>>> {
         let assignment = AssignmentProgram::new(&self.objectives, cluster, pods);
         if assignment.variables() > self.max_variables {
             return None;
         }
-        let shares = assignment.solve(self.backend, self.method != "simplex", self.bound_ms)?;
+        let shares = assignment.solve(self.backend, self.method != "simplex", self.bound_ms, time_up)?;
         Some(assignment.rounded(cluster, &shares))
     }
 }
@@ -144,7 +145,7 @@ impl Scorer for IlpPlugin {
             return marks(&shares, self.objectives.rounded);
         }
         let Some(solution) =
-            assignment.solve(self.backend, self.method != "simplex", self.bound_ms)
+            assignment.solve(self.backend, self.method != "simplex", self.bound_ms, NO_DEADLINE)
         else {
             return marks(&shares, self.objectives.rounded);
         };
@@ -158,8 +159,7 @@ impl Scorer for IlpPlugin {
 }
 
 impl GroupScheduler for IlpPlugin {
-    /// The solver cannot be interrupted. If time is already up, this falls back to greedy
-    /// placement.
+    /// Falls back to greedy placement if time runs out before the solver has a solution.
     fn plan(
         &mut self,
         cluster: &Cluster<'_>,
@@ -176,15 +176,15 @@ impl GroupScheduler for IlpPlugin {
         if self.method == "pairs" {
             let pairs = PairwiseProgram::new(&self.objectives, cluster, pods);
             let is_small = pairs.variables() <= self.max_pairs.min(self.max_variables);
-            if is_small && let Some(nodes) = pairs.solve(self.backend) {
-                let nodes = nodes.into_iter().map(Some).collect();
+            if is_small && let Some(found) = pairs.solve(self.backend, time_up) {
+                let nodes = found.values.into_iter().map(Some).collect();
                 return GroupPlan {
-                    proven: true,
+                    proven: found.is_optimal,
                     ..GroupPlan::new(nodes, 1)
                 };
             }
         }
-        match self.solve_assignment(cluster, pods) {
+        match self.solve_assignment(cluster, pods, time_up) {
             Some(nodes) => GroupPlan::new(nodes, 1),
             None => fallback(),
         }

@@ -6,12 +6,13 @@
 use good_lp::{Expression, ProblemVariables, Variable, variable};
 
 use crate::placement::Problem;
+use crate::placement::TimeUp;
 use crate::placement::problem::ServiceIndex;
 use crate::placement::sequential_scheduling::Cluster;
 use longhaul_core::topology::NodeIndex;
 
 use super::super::objectives::{NormalisedWeights, Objectives};
-use super::solver::SolverBackend;
+use super::solver::{Incumbent, SolverBackend};
 
 /// A group's score, split into terms for single services and terms for pairs.
 #[derive(Debug)]
@@ -56,8 +57,8 @@ impl<'a> PairwiseProgram<'a> {
         (all * all - same) / 2
     }
 
-    /// Returns the optimal nodes, or `None` if not all pods fit.
-    pub(super) fn solve(&self, backend: SolverBackend) -> Option<Vec<NodeIndex>> {
+    /// Returns the best nodes that the solver finds in time, or `None` if it finds none for some pod.
+    pub(super) fn solve(&self, backend: SolverBackend, time_up: TimeUp<'_>) -> Option<Incumbent<Vec<NodeIndex>>> {
         if self.nodes.iter().any(Vec::is_empty) {
             return None;
         }
@@ -88,17 +89,19 @@ impl<'a> PairwiseProgram<'a> {
             }
         }
         let outputs: Vec<Variable> = assignment_variables.iter().flatten().copied().collect();
-        let mut values = backend
-            .maximise(variables, objective, constraints, &outputs)?
-            .into_iter();
-        self.nodes
+        let found = backend.maximise(variables, objective, constraints, &outputs, time_up)?;
+        let mut values = found.values.into_iter();
+        let nodes = self.nodes
             .iter()
             .map(|nodes| {
                 let values: Vec<f64> = values.by_ref().take(nodes.len()).collect();
                 let index = values.iter().position(|value| *value > 0.5)?;
                 Some(nodes[index])
-            })
-            .collect()
+            });
+        Some(Incumbent {
+            values: nodes.collect::<Option<_>>()?,
+            is_optimal: found.is_optimal,
+        })
     }
 
     /// Adds the Adams–Johnson linearisation for a pair of services. The pair's variables sum to

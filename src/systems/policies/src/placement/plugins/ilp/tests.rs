@@ -34,7 +34,7 @@ proptest! {
         for pods in super::super::pending(&cluster) {
             let best = best_of_all(&objectives, &cluster, &pods);
             for engine in engines() {
-                let nodes = PairwiseProgram::new(&objectives, &cluster, &pods).solve(engine);
+                let nodes = PairwiseProgram::new(&objectives, &cluster, &pods).solve(engine, NO_DEADLINE).map(|found| found.values);
                 prop_assert_eq!(nodes.is_some(), best.is_some());
                 if let (Some(nodes), Some(best)) = (nodes, best) {
                     let nodes: Vec<_> = nodes.into_iter().map(Some).collect();
@@ -54,9 +54,9 @@ proptest! {
             let assignment = AssignmentProgram::new(&objectives, &cluster, &pods);
             let best = best_sum(&assignment, &cluster, &pods);
             for (engine, best) in engines().filter_map(|engine| Some((engine, best?))) {
-                let integral = assignment_value(&assignment, &assignment.solve(engine, true, None).expect("solved"));
+                let integral = assignment_value(&assignment, &assignment.solve(engine, true, None, NO_DEADLINE).expect("solved"));
                 prop_assert!((integral - best).abs() < 1e-6, "{integral} of {best} by {engine:?}");
-                let relaxed = assignment_value(&assignment, &assignment.solve(engine, false, None).expect("solved"));
+                let relaxed = assignment_value(&assignment, &assignment.solve(engine, false, None, NO_DEADLINE).expect("solved"));
                 prop_assert!(relaxed > best - 1e-6, "{relaxed} below {best} by {engine:?}");
             }
         }
@@ -122,7 +122,7 @@ fn simplex_is_integral_for_equal_pods() {
     cluster.put(0, 7);
     let pods: Vec<ServiceIndex> = (1..40).collect();
     let assignment = AssignmentProgram::new(&super::super::tests::exponential(), &cluster, &pods);
-    let shares = assignment.solve(SolverBackend::Microlp, false, None);
+    let shares = assignment.solve(SolverBackend::Microlp, false, None, NO_DEADLINE);
     for share in shares.expect("solved").iter().flatten() {
         assert!(share.abs() < 1e-6 || (share - 1.0).abs() < 1e-6, "{share}");
     }
