@@ -4,6 +4,7 @@
 //! [`longhaul_policies::balance::oracle`].
 
 use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::Rtt;
 use longhaul_dataplane::workload::ServiceTime;
 use longhaul_experiment::kind_traits::Trial;
 use longhaul_experiment::trial_outcome::TrialOutcome;
@@ -17,6 +18,9 @@ use super::{BalancingScenario, QueueDiscipline, RequestSource};
 /// Candidate limits on instance utilization. The oracle applies each to all instances and keeps the
 /// best result.
 const LOADS: [f64; 10] = [0.5, 0.55, 0.6, 0.65, 0.7, 0.75, 0.8, 0.85, 0.9, 0.95];
+
+/// A gain in the share of requests that is not worth another linear program.
+const TOLERANCE: f64 = 1e-6;
 
 /// Maximum number of weights in the linear program. Solving a larger one would take longer than the
 /// trial.
@@ -33,7 +37,7 @@ fn oracle_share(plan: &BalancingScenario, trial: &Trial) -> Option<f64> {
     let instances = node_assignment::instances(plan, &trial.topology.matrix, trial.layout);
     let simple = simple && (0..instances.len()).all(|number| plan.service_of(number).cores == 1);
     let nodes = trial.topology.matrix.len();
-    if !simple || instances.len() * nodes > MAX_WEIGHTS {
+    if !simple || instances.is_empty() || instances.len() * nodes > MAX_WEIGHTS {
         return None;
     }
     let rates = rates(plan, &trial.topology.matrix)?;
@@ -44,27 +48,79 @@ fn oracle_share(plan: &BalancingScenario, trial: &Trial) -> Option<f64> {
         ServiceTime::Exponential(mean) => (mean, 1.0),
     };
     let service = oracle::ServiceTime { mean, variation };
-    LOADS
+
+    let rtts: Vec<Rtt> = rates
         .iter()
-        .filter_map(|load| {
-            let demands: Vec<Demand> = rates
-                .iter()
-                .map(|(node, rate)| {
-                    let rtts: Vec<_> = instances
-                        .iter()
-                        .map(|to| network.round_trip(*node, *to))
-                        .collect();
-                    Demand {
-                        rate: PerSecond(*rate),
-                        chances: oracle::chances(&plan.qos, &rtts, service, *load),
-                    }
-                })
-                .collect();
-            let limits = vec![service.rate(*load); instances.len()];
-            let best = oracle::best_shares(&demands, &limits, plan.qos.at_least).ok()?;
-            Some(kept(&demands, &best))
-        })
-        .reduce(f64::max)
+        .flat_map(|(node, _)| instances.iter().map(|to| network.round_trip(*node, *to)))
+        .collect();
+    let candidates = LOADS.map(|load| {
+        let chances = oracle::chances(&plan.qos, &rtts, service, load);
+        let demands = rates
+            .iter()
+            .zip(chances.chunks(instances.len()))
+            .map(|((_, rate), chances)| Demand {
+                rate: PerSecond(*rate),
+                chances: chances.to_vec(),
+            });
+        Candidate {
+            demands: demands.collect(),
+            limits: vec![service.rate(load); instances.len()],
+        }
+    });
+    best_share(&candidates, |candidate| candidate.solve(plan.qos.at_least))
+}
+
+/// The oracle's problem at one limit on utilization.
+struct Candidate {
+    demands: Vec<Demand>,
+    limits: Vec<PerSecond>,
+}
+
+impl Candidate {
+    /// Returns the fraction of requests that the best weights answer in time.
+    fn solve(&self, target: f64) -> Option<f64> {
+        let best = oracle::best_shares(&self.demands, &self.limits, target).ok()?;
+        Some(kept(&self.demands, &best))
+    }
+
+    /// Returns a fraction that no weights exceed. At best, every balancer uses only its best
+    /// instance, and every instance is filled by its best balancer.
+    fn upper_bound(&self) -> f64 {
+        let mut total = 0.0;
+        let mut by_balancers = 0.0;
+        let mut best_chances = vec![0.0f64; self.limits.len()];
+        for Demand { rate, chances } in &self.demands {
+            total += rate.0;
+            by_balancers += rate.0 * chances.iter().copied().fold(0.0, f64::max);
+            for (best, chance) in best_chances.iter_mut().zip(chances) {
+                *best = best.max(*chance);
+            }
+        }
+        let instances = self.limits.iter().zip(best_chances);
+        let by_instances: f64 = instances.map(|(limit, chance)| limit.0 * chance).sum();
+        by_instances.min(by_balancers) / total
+    }
+}
+
+/// Returns the best result of any candidate. Solves only those that can beat the best so far.
+fn best_share(
+    candidates: &[Candidate],
+    mut solve: impl FnMut(&Candidate) -> Option<f64>,
+) -> Option<f64> {
+    let mut bounded: Vec<(f64, &Candidate)> = candidates
+        .iter()
+        .map(|candidate| (candidate.upper_bound(), candidate))
+        .collect();
+    bounded.sort_by(|a, b| b.0.total_cmp(&a.0));
+
+    let mut best: Option<f64> = None;
+    for (bound, candidate) in bounded {
+        if best.is_some_and(|best| bound <= best + TOLERANCE) {
+            break;
+        }
+        best = best.into_iter().chain(solve(candidate)).reduce(f64::max);
+    }
+    best
 }
 
 /// Returns the requests per second of each node with clients, or `None` if there are no clients or
@@ -222,6 +278,29 @@ mod tests {
             oracle(&world("n1, n2", 40, "30ms")),
             0.4 * (1.0 - 0.8 * (-24.5f64 * 0.4 / 5.0).exp()),
         );
+    }
+
+    /// Two balancers send 130 requests/s each. Their instances serve 200 at most, so the limits
+    /// below 0.65 lose requests, and those above it only lengthen the waits.
+    #[test]
+    fn only_promising_limits_are_solved() {
+        let candidates = LOADS.map(|load| Candidate {
+            demands: Vec::from([[0.5, 20.0], [20.0, 0.5]].map(|rtts| Demand {
+                rate: PerSecond(130.0),
+                chances: rtts.map(|rtt| chance(40.0, rtt, load)).into(),
+            })),
+            limits: vec![PerSecond(load * 1e3 / MEAN_MS); 2],
+        });
+        let mut solved = 0;
+        let found = best_share(&candidates, |candidate| {
+            solved += 1;
+            candidate.solve(0.9)
+        });
+
+        let all = candidates.iter().filter_map(|candidate| candidate.solve(0.9));
+        let best = all.fold(0.0, f64::max);
+        assert!((found.expect("a share") - best).abs() < 1e-6, "{found:?}, not {best}");
+        assert_eq!(solved, 1);
     }
 
     #[test]

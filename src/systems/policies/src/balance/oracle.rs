@@ -68,54 +68,105 @@ impl ServiceTime {
     /// with the Pollaczek–Khinchine mean, which is exact for exponential service times and an
     /// approximation otherwise.
     pub fn done(&self, within: Span, load: f64) -> f64 {
-        const CELLS: u32 = 512;
-        let mean = self.mean.as_millis_f64();
-        let squared = self.variation * self.variation;
+        ResponseTimes::new(*self, load).cdf(within)
+    }
+}
+
+/// Number of steps in a table of service times.
+const STEPS: u32 = 512;
+
+/// Number of standard deviations of the logarithm that a table covers on each side of its mean.
+const TABLE_WIDTH: f64 = 6.0;
+
+/// The distribution of an instance's response times at one utilisation. Times are in milliseconds.
+///
+/// A request is late if its service time exceeds the bound, or if its wait exceeds the rest. The
+/// second probability decays exponentially with the bound, so one table serves all bounds.
+struct ResponseTimes {
+    mean: f64,
+    load: f64,
+    /// Mean wait of the requests that have to wait.
+    wait: f64,
+    /// Mean and standard deviation of the logarithm of the service time.
+    log_mean: f64,
+    log_deviation: f64,
+    /// Rows in the order of time. Empty if the service time is constant.
+    table: Vec<TableRow>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct TableRow {
+    time: f64,
+    /// Probability that the service time is at most `time`.
+    served: f64,
+    /// Probability that the service time is at most `time`, but exceeds it together with a wait.
+    delayed: f64,
+}
+
+impl ResponseTimes {
+    fn new(service: ServiceTime, load: f64) -> Self {
+        let mean = service.mean.as_millis_f64();
+        let squared = service.variation * service.variation;
         let load = load.clamp(0.0, 0.999);
-        let wait = mean * (1.0 + squared) / (2.0 * (1.0 - load));
-        let waited = |time: f64| {
-            if load > 0.0 && wait > 0.0 {
-                1.0 - load * libm::exp(-time / wait)
-            } else {
-                1.0
-            }
+        let log_variance = libm::log1p(squared);
+        let mut times = Self {
+            mean,
+            load,
+            wait: mean * (1.0 + squared) / (2.0 * (1.0 - load)),
+            log_mean: libm::log(mean) - log_variance / 2.0,
+            log_deviation: log_variance.sqrt(),
+            table: Vec::new(),
         };
-        let bound = within.as_millis_f64();
-        if squared <= 0.0 {
-            return if bound >= mean {
-                waited(bound - mean)
-            } else {
-                0.0
-            };
+        if mean > 0.0 && squared > 0.0 {
+            let mut row = TableRow::default();
+            for step in 0..=STEPS {
+                let score = TABLE_WIDTH * (2.0 * f64::from(step) / f64::from(STEPS) - 1.0);
+                row = times.advance(row, libm::exp(times.log_mean + score * times.log_deviation));
+                times.table.push(row);
+            }
         }
-        let width = bound / f64::from(CELLS);
-        (0..CELLS)
-            .map(|cell| {
-                let from = f64::from(cell) * width;
-                let to = f64::from(cell + 1) * width;
-                (self.cdf(to) - self.cdf(from)) * waited(bound - f64::midpoint(from, to))
-            })
-            .sum()
+        times
     }
 
-    /// Returns the CDF of the service time at `ms` milliseconds.
-    fn cdf(&self, ms: f64) -> f64 {
-        if ms <= 0.0 {
-            return 0.0;
+    /// Extends the integrals of `row` to a later `time`, by the midpoint rule.
+    fn advance(&self, row: TableRow, time: f64) -> TableRow {
+        let score = (libm::log(time) - self.log_mean) / self.log_deviation;
+        let served = 0.5 * libm::erfc(-score / std::f64::consts::SQRT_2);
+        let half_decay = libm::exp((row.time - time) / (2.0 * self.wait));
+        TableRow {
+            time,
+            served,
+            delayed: (row.delayed * half_decay + served - row.served) * half_decay,
         }
-        let variance = libm::log1p(self.variation * self.variation);
-        let middle = libm::log(self.mean.as_millis_f64()) - variance / 2.0;
-        0.5 * libm::erfc(-(libm::log(ms) - middle) / (2.0 * variance).sqrt())
+    }
+
+    /// Returns the fraction of requests that finish `within` the given time.
+    fn cdf(&self, within: Span) -> f64 {
+        let bound = within.as_millis_f64();
+        if self.table.is_empty() {
+            return if bound < self.mean {
+                0.0
+            } else if self.wait > 0.0 {
+                1.0 - self.load * libm::exp((self.mean - bound) / self.wait)
+            } else {
+                1.0
+            };
+        }
+
+        let earlier = &self.table[..self.table.partition_point(|row| row.time <= bound)];
+        let row = self.advance(earlier.last().copied().unwrap_or_default(), bound);
+        row.served - self.load * row.delayed
     }
 }
 
 /// Returns the probability that each instance answers in time at utilisation `load` (μ in equation
 /// (5) of the QEdgeProxy paper).
 pub fn chances(qos: &Qos, rtts: &[Rtt], service: ServiceTime, load: f64) -> Vec<f64> {
+    let times = ResponseTimes::new(service, load);
     rtts.iter()
         .map(|rtt| match qos.within.saturating_sub((*rtt).into()) {
             Span::ZERO => 0.0,
-            left => service.done(left, load),
+            left => times.cdf(left),
         })
         .collect()
 }
@@ -167,7 +218,9 @@ pub fn best_shares(
     check_shape(demands, limits.len())?;
     let total: f64 = demands.iter().map(|demand| demand.rate.0).sum();
     let mut variables = ProblemVariables::new();
-    let fraction = variable().min(0.0).max(1.0);
+    // The constraints imply an upper bound of 1. An explicit one would make the simplex method step
+    // from bound to bound.
+    let fraction = variable().min(0.0);
     let mut shares: Vec<Vec<Variable>> = Vec::new();
     for _ in demands {
         shares.push(variables.add_vector(fraction.clone(), limits.len()));
@@ -420,6 +473,42 @@ mod tests {
         };
         assert!(exact.done(Span::from_millis(4), 0.5) < 1e-12);
         assert!((exact.done(Span::from_millis(5), 0.0) - 1.0).abs() < 1e-12);
+    }
+
+    /// Sums over the density of the service time, in steps that are far finer than the table's.
+    fn integrated(variation: f64, load: f64, bound: f64) -> f64 {
+        let mean = 5.0f64;
+        let variance = (1.0 + variation * variation).ln();
+        let wait = mean * (1.0 + variation * variation) / (2.0 * (1.0 - load));
+        let width = bound / 100_000.0;
+        let terms = (0..100_000).map(|step| {
+            let time = (f64::from(step) + 0.5) * width;
+            let distance = (time / mean).ln() + variance / 2.0;
+            let density = (-distance * distance / (2.0 * variance)).exp()
+                / (time * (std::f64::consts::TAU * variance).sqrt());
+            density * width * (1.0 - load * ((time - bound) / wait).exp())
+        });
+        terms.sum()
+    }
+
+    #[test]
+    fn on_time_share_matches_direct_integration() {
+        for variation in [0.05, 0.35, 1.0, 3.0] {
+            let service = ServiceTime {
+                mean: Span::from_millis(5),
+                variation,
+            };
+            for load in [0.0, 0.5, 0.95] {
+                for bound in [1u32, 5, 8, 30, 80] {
+                    let found = service.done(Span::from_millis(u64::from(bound)), load);
+                    let expected = integrated(variation, load, f64::from(bound));
+                    assert!(
+                        (found - expected).abs() < 2e-5,
+                        "{variation}, {load}, {bound} ms: {found}, not {expected}"
+                    );
+                }
+            }
+        }
     }
 
     #[test]
