@@ -15,10 +15,9 @@ use longhaul_compose::{ComposeFiles, ComposeSelector, MountedJob, compose};
 use longhaul_console::output;
 use longhaul_core::message::Message;
 use longhaul_core::shell_quoting::quoted;
-use longhaul_experiment::plan::TestbedKind as PlanTestbed;
+use longhaul_experiment::plan::{TestbedKind as PlanTestbed, Topology};
 use longhaul_hosts::InventorySelection;
 use longhaul_kubernetes::kubectl::Kubectl;
-use longhaul_matrix::DelayMatrix;
 use longhaul_netns::{LabSelector, living};
 use longhaul_testbed::enclosing_job;
 use longhaul_testbed::enclosing_job::LAB_VARIABLE;
@@ -477,7 +476,7 @@ impl RemoteTestbedArgs {
     }
 
     /// Connects to the nodes that a plan runs on. The default is the current cluster.
-    pub(super) fn remote_nodes(&self, matrix: &DelayMatrix) -> anyhow::Result<TrialNodes> {
+    pub(super) fn remote_nodes(&self, topology: &Topology) -> anyhow::Result<TrialNodes> {
         ensure!(
             !self.kube.has_pods(),
             "plans run on nodes, not on pods; remove --pods"
@@ -488,6 +487,6 @@ impl RemoteTestbedArgs {
             Some(selection) => selection,
             None => Box::new(self.kube.nodes(&defaults)?),
         };
-        Ok(selection.connect_for_trials(matrix.names())?)
+        Ok(selection.connect_for_trials(topology.matrix.names(), &topology.regions)?)
     }
 }

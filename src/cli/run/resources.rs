@@ -25,7 +25,7 @@ impl RunResources for RunArgs {
 
     fn remote_connector(&self) -> RemoteConnector {
         let hosts = self.hosts.clone();
-        Box::new(move |matrix| hosts.remote_nodes(matrix))
+        Box::new(move |topology| hosts.remote_nodes(topology))
     }
 
     fn trial_kubectl(&self, testbed: TestbedKind) -> anyhow::Result<Option<Kubectl>> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use std::time::SystemTime;
 
 use crate::followed_lists;
-use longhaul_agent_client::inventory::{HostAccess, Inventory};
+use longhaul_agent_client::inventory::{Host, HostAccess, Inventory};
 use longhaul_agent_client::member_state::MemberState;
 use longhaul_agent_client::panic_cleanup::sweep_hosts;
 use longhaul_agent_client::{HostTestbed, Push, RemoteShell};
@@ -77,11 +77,7 @@ impl InventorySelection {
         hosts.iter().any(|host| host.region.is_some()).then(|| {
             hosts
                 .iter()
-                .map(|host| LookupNode {
-                    name: host.name.clone(),
-                    service: None,
-                    region: host.region.clone(),
-                })
+                .map(Host::lookup_node)
                 .collect()
         })
     }
@@ -128,8 +124,8 @@ impl TestbedSelection for InventorySelection {
         self.push = self.push.for_dry_run();
     }
 
-    fn connect_for_trials(&self, names: &[NodeName]) -> Result<TrialNodes, TestbedError> {
-        super::trial_nodes::connect(self.clone(), names)
+    fn connect_for_trials(&self, names: &[NodeName], regions: &Regions) -> Result<TrialNodes, TestbedError> {
+        super::trial_nodes::connect(self.clone(), names, regions)
     }
 
     fn clear(&self) -> Result<OperationReport, TestbedError> {

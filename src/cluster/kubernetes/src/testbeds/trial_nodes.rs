@@ -4,29 +4,30 @@ use std::process::Command;
 
 use super::identity;
 use crate::kubectl::{Kubectl, TESTBED};
-use longhaul_agent_client::inventory::Inventory;
+use longhaul_agent_client::inventory::{Host, Inventory};
 use longhaul_agent_client::{RemoteShell, connect_target};
+use longhaul_core::topology::NodeName;
+use longhaul_network::intended::Regions;
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::program_launcher::AgentLauncher;
-use longhaul_testbed::port::{FixedNodesAdapter, ProgramLauncher, TrialNodes, mismatch};
+use longhaul_testbed::port::{FixedNodesAdapter, ProgramLauncher, TrialNodes, assign_hosts};
 
 /// Directory inside a pod that holds a trial's files.
 const TRIAL_FOLDER: &str = "/tmp/longhaul-trial";
 
-/// Connects to the first `count` nodes. No port is exempt from their delays, because a plan's
+/// Connects to a node for each of `names`. No port is exempt from their delays, because a plan's
 /// programs use the nodes' own addresses, and may listen on the ports of etcd or DNS.
 pub(super) fn connect(
     kubectl: &Kubectl,
     mut inventory: Inventory,
-    count: usize,
+    names: &[NodeName],
+    regions: &Regions,
 ) -> Result<TrialNodes, TestbedError> {
-    let available = inventory.hosts.len();
-    if available < count {
-        return Err(mismatch(format!(
-            "the plan has {count} nodes, but the cluster's testbed has only {available}"
-        )));
-    }
-    inventory.hosts.truncate(count);
+    let candidates: Vec<_> = inventory.hosts.iter().map(Host::lookup_node).collect();
+    inventory.hosts = assign_hosts(names, regions, &candidates)?
+        .into_iter()
+        .map(|host| inventory.hosts[host].clone())
+        .collect();
     let exec = kubectl.exec_in_set(TESTBED)?;
     let launchers = inventory
         .hosts

@@ -135,6 +135,10 @@ impl LabExecutor {
         // The folder is empty for a plan in the current directory.
         let plan_folder = std::path::absolute(Path::new(".").join(&self.folder))
             .context("cannot find the plan's folder")?;
+        if self.remote.is_some() {
+            let hosts = setup.hosts(trial.topology.matrix.names());
+            hosts.keep_in(&folder.join(KEPT))?;
+        }
         let recorder = self
             .records
             .then(|| TrialRecorder::start(&setup.launcher, &folder.join(KEPT)))
@@ -215,7 +219,7 @@ impl LabExecutor {
             PreparedTestbed::build(
                 (key, backend),
                 &network,
-                self.remote.as_ref(),
+                self.remote.as_ref().map(|connect| (connect, trial.topology)),
                 self.scale,
                 &|name, text| Ok(self.directory.write(name, text)?),
                 &self.progress,

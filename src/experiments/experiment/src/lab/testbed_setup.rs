@@ -8,13 +8,16 @@ use anyhow::Context;
 
 use super::desired_network::DesiredNetwork;
 use super::node_backends::NodeBackends;
+use super::node_hosts::NodeHosts;
 use super::testbed_health::EmulationCounters;
+use crate::plan::Topology;
 use crate::time_scale::TimeScale;
 use longhaul_agent::awake::AwakeGuard;
 use longhaul_agent::entry_points::lab_environment;
 use longhaul_agent::matrix_owner::MatrixOwner;
 use longhaul_agent::protocol::NodeStatus;
 use longhaul_core::terminal;
+use longhaul_core::topology::NodeName;
 use longhaul_core::units::{Delay, Span};
 use longhaul_formats::csv::{CsvOptions, to_csv};
 use longhaul_matrix::DelayMatrix;
@@ -107,7 +110,7 @@ impl PreparedTestbed {
     pub(crate) fn build(
         (key, backend): (LabKey, BackendChoice),
         network: &DesiredNetwork,
-        remote: Option<&RemoteConnector>,
+        remote: Option<(&RemoteConnector, &Topology)>,
         scale: TimeScale,
         write_file: &dyn Fn(&str, &str) -> anyhow::Result<()>,
         progress: &dyn Fn(&str),
@@ -117,7 +120,7 @@ impl PreparedTestbed {
         let matrix = intended.matrix();
         progress(&format!("starting {} nodes", matrix.len()));
         let nodes = match remote {
-            Some(bring_up) => bring_up(matrix)?,
+            Some((connect, topology)) => connect(topology)?,
             None => start_lab(&intended)?,
         };
         let mut setup = Self::new(key, nodes);
@@ -161,6 +164,14 @@ impl PreparedTestbed {
             .filter_map(|(node, status)| Some((node.name.to_string(), status.backend?)))
             .collect();
         Ok(NodeBackends { nodes })
+    }
+
+    /// Pairs the `nodes` of the topology with the hosts on which they run.
+    pub(crate) fn hosts(&self, nodes: &[NodeName]) -> NodeHosts {
+        let hosts = self.testbed.nodes().iter().map(|host| host.name.clone());
+        NodeHosts {
+            nodes: nodes.iter().cloned().zip(hosts).collect(),
+        }
     }
 
     /// Makes this run the holder of the nodes, and removes detached delays.
@@ -395,4 +406,4 @@ fn own_name() -> String {
 pub struct InterruptedError;
 
 /// A function that connects to remote nodes for a topology.
-pub type RemoteConnector = Box<dyn Fn(&DelayMatrix) -> anyhow::Result<TrialNodes> + Send + Sync>;
+pub type RemoteConnector = Box<dyn Fn(&Topology) -> anyhow::Result<TrialNodes> + Send + Sync>;

@@ -183,6 +183,7 @@ fn results<'a>(
         .map(TrialRecord::trial_id)
         .filter(|id| directory.was_retried(*id))
         .collect();
+    metadata.hosts = directory.host_assignments(description)?;
     metadata.biases = trial_biases::read(directory, &records)?;
     metadata.failed = missing_trials(directory, description);
     metadata.missing = metadata.failed.len() as f64 / description.planned().max(1) as f64;

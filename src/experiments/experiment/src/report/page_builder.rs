@@ -250,6 +250,8 @@ fn setting(input: &PageInput, point: &PointDescription) -> Section {
             .into_iter()
             .map(|tcp| ("TCP settings".to_owned(), tcp)),
     );
+    let assignments = results.metadata.hosts.iter();
+    rows.extend(assignments.map(|hosts| ("hosts".to_owned(), hosts.to_string())));
     let repetitions = description.repetitions.to_string();
     rows.push(("repetitions".to_owned(), repetitions));
     rows.push(("seed".to_owned(), description.seed.to_string()));

@@ -6,7 +6,7 @@ use std::fmt;
 use serde_json::Value;
 
 use crate::kind_traits::{FlawLookup, PointDescription, TrialRecord, cells};
-use crate::lab::TcpRecord;
+use crate::lab::{NodeHosts, TcpRecord};
 use crate::plan::{ExpectedResult, TestbedKind, TrialId};
 use crate::plural::counted;
 use crate::run::{MetricDescription, RunDescription};
@@ -58,6 +58,8 @@ pub struct RunMetadata {
     pub(super) biases: BTreeMap<TrialId, TrialBiases>,
     /// The TCP settings in force, each with its number of trials.
     pub(super) tcp: Vec<(TcpRecord, usize)>,
+    /// The distinct assignments of nodes to hosts.
+    pub(super) hosts: Vec<NodeHosts>,
 }
 
 impl RunMetadata {
@@ -81,6 +83,7 @@ impl RunMetadata {
             missing: 0.0,
             biases: BTreeMap::new(),
             tcp,
+            hosts: Vec::new(),
         }
     }
 }

@@ -239,7 +239,9 @@ pub fn summary(results: &RunResults, judged: &[JudgedClaim]) -> TerminalSummary 
         )));
         text = format!("\n\n{}; report.html has {all}\n", main.legend());
     }
-    for line in timeline(results) {
+    let assignments = results.metadata.hosts.iter();
+    let hosts = assignments.map(|hosts| format!("hosts: {}", OneLine(hosts)));
+    for line in hosts.chain(timeline(results)) {
         let _ = writeln!(text, "{line}");
         brief.push(Message::result(line));
     }

@@ -8,6 +8,7 @@ mod directory;
 mod earlier_failures;
 mod error;
 mod file_operations;
+mod hosts_file;
 mod interrupted_extension;
 mod layout;
 mod lock;

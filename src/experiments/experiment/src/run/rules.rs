@@ -211,6 +211,11 @@ const CORRECTIONS: &[Correction] = &[
         error: "placers moved pinned services",
         affects: |plan| plan.has("placement") && plan.fields("pinned").contains(&&true.into()),
     },
+    Correction {
+        rules: Rules(9),
+        error: "a node could run on the host of another node or region",
+        affects: |plan| plan.has_value("testbed", "hosts") || plan.has_value("testbed", "kubernetes"),
+    },
 ];
 
 /// The errors that affect a stored run. It is displayed as a list of them.

@@ -141,6 +141,9 @@ pub(super) fn run_all(
         let states = directory.tcp_states(&directory.records()?)?;
         record["tcp"] = states.iter().map(|(state, _)| json!(state)).collect();
     }
+    if plan.testbed.is_remote() {
+        record["hosts"] = json!(directory.host_assignments(&directory.description()?)?);
+    }
     run_history::add(directory, vec![record], summary.left)?;
     Ok(summary)
 }

@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use longhaul_agent::protocol::ALL_INTERFACES;
 use longhaul_core::sanitize::OneLine;
+use longhaul_network::intended::LookupNode;
 use longhaul_core::topology::NodeName;
 
 pub use host_access::{ContainerName, Engine, HostAccess};
@@ -69,6 +70,15 @@ pub struct Host {
 }
 
 impl Host {
+    /// Returns the name and the region by which tables and plans select the host.
+    pub fn lookup_node(&self) -> LookupNode {
+        LookupNode {
+            name: self.name.clone(),
+            service: None,
+            region: self.region.clone(),
+        }
+    }
+
     /// Returns `true` if this is a container whose traffic is delayed on all of its interfaces.
     pub(crate) fn has_all_interfaces(&self) -> bool {
         matches!(&self.interface, InterfaceChoice::Named(name) if name == ALL_INTERFACES)

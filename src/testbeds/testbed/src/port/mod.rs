@@ -19,6 +19,7 @@ mod delay_check;
 mod delay_monitor;
 mod fixed_nodes;
 mod gap_summary;
+mod host_assignment;
 mod network_partition;
 pub mod node_matching;
 pub mod program_launcher;
@@ -46,6 +47,7 @@ pub use self::delay_monitor::{CLEARED, follow_restarts};
 pub use self::delay_monitor::{DelayGap, MonitorEvent};
 pub use self::fixed_nodes::{FixedNodesAdapter, agent_rules, change_on_agents, refresh_on_agents};
 pub use self::gap_summary::GapSummary;
+pub use self::host_assignment::assign_hosts;
 pub use self::node_matching::missing_entry;
 pub use self::node_matching::{
     fit_members, in_order, is_positional, mismatch, refuse_node_settings, regions_of,

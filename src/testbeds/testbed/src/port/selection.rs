@@ -12,7 +12,7 @@ use crate::refresh::RefreshOutcome;
 use crate::{ErrorKind, TestbedError};
 use longhaul_core::message::Message;
 use longhaul_core::topology::NodeName;
-use longhaul_network::intended::{IntendedNetwork, LookupNode};
+use longhaul_network::intended::{IntendedNetwork, LookupNode, Regions};
 
 /// Identifies a testbed: a lab, an inventory, a compose project, or nodes or pods of a cluster.
 pub trait TestbedSelection {
@@ -39,8 +39,9 @@ pub trait TestbedSelection {
         Ok(None)
     }
 
-    /// Connects to one node for each of the `names` of a plan's topology, in that order.
-    fn connect_for_trials(&self, _names: &[NodeName]) -> Result<TrialNodes, TestbedError> {
+    /// Connects to one node for each of the `names` of a plan's topology, in that order. See
+    /// [`assign_hosts`](super::assign_hosts).
+    fn connect_for_trials(&self, _names: &[NodeName], _regions: &Regions) -> Result<TrialNodes, TestbedError> {
         Err(TestbedError::new(
             ErrorKind::Unsupported,
             "plans run only in their own labs, on ssh hosts, or on the nodes of a cluster",

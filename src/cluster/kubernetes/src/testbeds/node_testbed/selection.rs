@@ -12,7 +12,7 @@ use crate::kubectl::{RejectionReason, TESTBED as SET, default_if};
 use crate::{DELAYS_KIND, DELAYS_PLURAL, TESTBED, cron_job};
 use longhaul_core::message::{Message, results};
 use longhaul_core::topology::NodeName;
-use longhaul_network::intended::{IntendedNetwork, LookupNode};
+use longhaul_network::intended::{IntendedNetwork, LookupNode, Regions};
 use longhaul_testbed::TestbedError;
 use longhaul_testbed::port::{
     CleanupReport, ClusterSelection, ConnectPurpose, ConnectedTestbed, DelayDeclaration,
@@ -33,11 +33,10 @@ impl TestbedSelection for NodeSelection {
         Ok(testbed)
     }
 
-    /// Takes the first nodes in name order.
-    fn connect_for_trials(&self, names: &[NodeName]) -> Result<TrialNodes, TestbedError> {
+    fn connect_for_trials(&self, names: &[NodeName], regions: &Regions) -> Result<TrialNodes, TestbedError> {
         let nodes = self.nodes(ConnectPurpose::Inspect)?;
         self.objects_of(&nodes).ensure_none()?;
-        super::super::trial_nodes::connect(&self.kubectl, hosts(&nodes)?, names.len())
+        super::super::trial_nodes::connect(&self.kubectl, hosts(&nodes)?, names, regions)
     }
 
     fn clear(&self) -> Result<OperationReport, TestbedError> {

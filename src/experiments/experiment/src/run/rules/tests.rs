@@ -146,6 +146,7 @@ const AFFECTED: &[(u32, &str, &str, [&str; 2])] = &[
         "placement: {services: [{pinned: true}]}",
         ["true", "false"],
     ),
+    (8, "host of another", "testbed: hosts", ["hosts", "lab"]),
 ];
 
 #[test]
