@@ -12,7 +12,6 @@
 //! ```
 
 mod answer;
-mod bimodal_detection;
 mod caveats;
 mod claim_lines;
 mod claim_pictures;

@@ -15,7 +15,6 @@ use crate::trials::CampaignMetadata;
 use longhaul_report::number;
 use longhaul_report::statistics::{IntervalMethod, TrialValues, interval_words};
 
-use super::bimodal_detection::modes;
 use super::trial_biases::{TrialBiases, overload};
 
 /// The results of a possibly unfinished run.
@@ -293,12 +292,7 @@ impl RunResults<'_> {
     ) -> String {
         let all = self.cells(point, strategy, &metric.name);
         let values = topology.map_or_else(|| all.clone(), |topology| all.on(topology));
-        let groups =
-            modes(&values, metric.is_bounded()).filter(|groups| metric.tells_apart(groups));
-        let mean = match groups {
-            Some(groups) => Some(metric.format_modes(groups)),
-            None => metric.bare(&values),
-        };
+        let mean = metric.bare(&values);
         let omitted = self.omitted(point, strategy, &metric.name, topology);
         let counts = self.counts(point, strategy, &metric.name, topology);
         match (mean.map(|mean| counts.with_exclusions(mean)), omitted) {

@@ -1,7 +1,5 @@
 //! Formats the values of metrics.
 
-use super::bimodal_detection::DistributionMode;
-use crate::plural::counted;
 use crate::run::MetricDescription;
 use crate::trial_outcome::{MetricDirection, MetricUnit, limits};
 use longhaul_report::number;
@@ -114,34 +112,6 @@ impl MetricDescription {
             number(value * self.factor(), decimals, false),
             self.unit_word()
         )
-    }
-
-    pub(super) fn is_bounded(&self) -> bool {
-        matches!(self.unit, MetricUnit::Share | MetricUnit::Index)
-    }
-
-    /// Returns `true` if the two modes of a bimodal result differ enough to be reported.
-    /// Metrics that are a fraction or an index must differ by at least 0.05.
-    pub(super) fn tells_apart(&self, [(first, _), (second, _)]: &[DistributionMode; 2]) -> bool {
-        !self.is_bounded() || (first - second).abs() >= 0.05
-    }
-
-    /// Formats the two modes of a bimodal result, as in "98.5 in 3 trials, 10.2 in 1".
-    pub(super) fn format_modes(
-        &self,
-        [(usual, often), (other, times)]: [DistributionMode; 2],
-    ) -> String {
-        let often = counted(often, "trial");
-        format!(
-            "{} in {often}, {} in {times}",
-            self.format_value(usual),
-            self.format_value(other)
-        )
-    }
-
-    fn format_value(&self, value: f64) -> String {
-        let text = self.value(value);
-        text.trim_end_matches(self.unit_word()).to_owned()
     }
 
     /// Formats the mean of `values` with the range of the trials, without the unit.
