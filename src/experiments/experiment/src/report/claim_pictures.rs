@@ -1,6 +1,8 @@
 //! Draws one figure per claim, showing the relevant means and the claimed bounds.
 
-use crate::plan::{Claim, ExpectedResult, SweepPointSelection};
+use std::collections::BTreeSet;
+
+use crate::plan::{Claim, CustomFigure, ExpectedResult, REQUEST, STRATEGY, SweepPointSelection, TOPOLOGY};
 use crate::run::MetricDescription;
 use longhaul_report::number;
 use longhaul_report::page::Block;
@@ -8,11 +10,15 @@ use longhaul_report::plot::{Axis, Bar, BarChart, BarGroup, LineChart, Picture, T
 
 use super::page_blocks::{capital, figure, heights, marks};
 use super::results::RunResults;
-use super::sweep;
+use super::verdict::selected_points;
+use super::{figures, sweep};
 use super::trial_plots::BAR_MARKS;
 
+/// A strategy on one topology, or on all.
+type Side<'a> = (&'a str, Option<&'a str>);
+
 /// Returns a figure for each testable claim: a bar chart of the means, or curves over the sweep if
-/// the claim compares sweep points.
+/// the claim is about several sweep points.
 pub(super) fn pictures(results: &RunResults) -> Vec<Block> {
     results
         .description
@@ -31,19 +37,28 @@ pub(super) fn pictures(results: &RunResults) -> Vec<Block> {
 
 fn picture(results: &RunResults, claim: &Claim, metric: &MetricDescription) -> Option<Picture> {
     let topology = claim.topology.as_deref();
-    let means = |sides: &[(&str, Option<&str>)], bounds: (f64, f64)| {
-        let thresholds = [
+    let points = judged_points(results, claim);
+    let means = |sides: &[Side], bounds: (f64, f64)| {
+        let thresholds: Vec<ThresholdLine> = [
             level(metric, bounds.0, "at least"),
             level(metric, bounds.1, "at most"),
         ]
         .into_iter()
         .flatten()
         .collect();
-        Some(bars(results, claim, metric, sides, thresholds).into())
+        let lines = longest_axis(results, &points).and_then(|x| curves(results, claim, metric, sides, x));
+        Some(match lines {
+            Some(lines) => with_levels(lines, metric, thresholds).into(),
+            None => bars(results, claim, metric, &points, sides, thresholds).into(),
+        })
     };
     let open = (f64::NEG_INFINITY, f64::INFINITY);
-    let times = |(of, on): (&str, Option<&str>), bounds: (f64, f64)| {
-        let mean = side(results, claim, metric, of, on)?.value?;
+    let times = |base: Side, bounds: (f64, f64)| {
+        // Bounds relative to a baseline differ from point to point.
+        let [point] = points[..] else {
+            return Some(open);
+        };
+        let mean = bar(results, claim, metric, point, base)?.value?;
         Some((bounds.0 * mean, bounds.1 * mean))
     };
     match &claim.expectation {
@@ -68,6 +83,9 @@ fn picture(results: &RunResults, claim: &Claim, metric: &MetricDescription) -> O
         }
         ExpectedResult::Rise { of, from, .. } => {
             let (label, _) = from.first()?;
+            if claim.at == Some(SweepPointSelection::Everywhere) {
+                return means(&[(of, topology)], open);
+            }
             let curve = (label.as_str(), values(claim));
             Some(sweep::curves(results, metric, curve, &[of], topology)?.into())
         }
@@ -85,12 +103,94 @@ fn picture(results: &RunResults, claim: &Claim, metric: &MetricDescription) -> O
     }
 }
 
+/// Returns the sweep points at which a claim is judged. The plan as written is left out if a point
+/// repeats it.
+fn judged_points(results: &RunResults, claim: &Claim) -> Vec<usize> {
+    if claim.at.is_none() && !claim.up_to {
+        return vec![0];
+    }
+    let mut points = selected_points(claim, results);
+    if results.metadata.metadata.twin().is_some() {
+        points.retain(|point| *point != 0);
+    }
+    points
+}
+
+/// Returns the sweep axis on which `points` have the most values. Returns `None` if they do not
+/// differ, or if curves over that axis would miss one of them.
+fn longest_axis<'a>(results: &'a RunResults, points: &[usize]) -> Option<&'a str> {
+    let all = &results.description.points;
+    let axes = all.get(1)?.varied.iter().enumerate();
+    let lengths = axes.map(|(axis, (label, _))| {
+        let values = points.iter().filter_map(|point| results.values(*point).get(axis));
+        (values.collect::<BTreeSet<_>>().len(), label.as_str())
+    });
+    let (length, label) = lengths.rev().max_by_key(|(length, _)| *length)?;
+    let has_all = !points.contains(&0) || figures::extends_a_line(results, label);
+    (length > 1 && has_all).then_some(label)
+}
+
+/// Plots `sides` over the sweep axis `x`, with further lines for the other axes that the claim
+/// leaves open.
+fn curves(
+    results: &RunResults,
+    claim: &Claim,
+    metric: &MetricDescription,
+    sides: &[Side],
+    x: &str,
+) -> Option<LineChart> {
+    let mut at: Vec<(String, Vec<String>)> = values(claim)
+        .iter()
+        .map(|(label, value)| (label.clone(), vec![value.clone()]))
+        .collect();
+    let strategies = sides.iter().map(|(strategy, _)| (*strategy).to_owned());
+    at.push((STRATEGY.to_owned(), strategies.collect()));
+    let topologies: Option<Vec<String>> = sides
+        .iter()
+        .map(|(_, topology)| topology.map(str::to_owned))
+        .collect();
+    at.extend(topologies.map(|names| (TOPOLOGY.to_owned(), names)));
+    let requests = claim.request.iter();
+    at.extend(requests.map(|kind| (REQUEST.to_owned(), vec![kind.clone()])));
+
+    let figure = CustomFigure {
+        x: x.to_owned(),
+        y: metric.name.clone(),
+        at,
+        ..CustomFigure::default()
+    };
+    let mut chart = figures::charts(results, &figure).pop()?;
+    chart.subtitle.insert(0, claim.says.trim().to_owned());
+    Some(chart)
+}
+
+/// Draws the claimed bounds, and extends the y axis if it does not reach them.
+fn with_levels(
+    mut lines: LineChart,
+    metric: &MetricDescription,
+    thresholds: Vec<ThresholdLine>,
+) -> LineChart {
+    let visible = lines.y.ends.0..=lines.y.ends.1;
+    let mut reached: Vec<f64> = thresholds.iter().map(position).collect();
+    if reached.iter().any(|level| !visible.contains(level)) {
+        reached.extend(heights(&lines.lines));
+        lines.y = Axis::from_zero(&metric.heading(), reached, metric.is_percent());
+    }
+    lines.bounds = thresholds;
+    lines
+}
+
+fn position(threshold: &ThresholdLine) -> f64 {
+    let (ThresholdLine::Level(at, _) | ThresholdLine::Upright(at, _)) = threshold;
+    *at
+}
+
 /// Pairs each strategy with the claim's topology, or else with each named one.
 fn on_each_topology<'a>(
     results: &'a RunResults,
     strategies: &[&'a str],
     claimed: Option<&'a str>,
-) -> Vec<(&'a str, Option<&'a str>)> {
+) -> Vec<Side<'a>> {
     let point = results.written();
     let topologies: Vec<Option<&str>> = if claimed.is_some() {
         vec![claimed]
@@ -159,24 +259,15 @@ fn values(claim: &Claim) -> &[(String, String)] {
     }
 }
 
-/// Returns the bar of a strategy at the point that a claim is about.
-fn side(
+/// Returns the bar of a strategy at the sweep point with this index.
+fn bar(
     results: &RunResults,
     claim: &Claim,
     metric: &MetricDescription,
-    strategy: &str,
-    topology: Option<&str>,
+    index: usize,
+    (strategy, topology): Side,
 ) -> Option<Bar> {
-    let (index, point) = results
-        .description
-        .points
-        .iter()
-        .enumerate()
-        .find(|(_, point)| {
-            values(claim)
-                .iter()
-                .all(|value| point.varied.contains(value))
-        })?;
+    let point = results.description.points.get(index)?;
     let number = point.strategy(strategy)?;
     let key = claim.metric_key(&metric.name);
     let topology = match topology {
@@ -190,28 +281,30 @@ fn bars(
     results: &RunResults,
     claim: &Claim,
     metric: &MetricDescription,
-    sides: &[(&str, Option<&str>)],
+    points: &[usize],
+    sides: &[Side],
     thresholds: Vec<ThresholdLine>,
 ) -> BarChart {
-    let groups: Vec<BarGroup> = sides
-        .iter()
-        .filter_map(|(strategy, topology)| {
-            let bar = side(results, claim, metric, strategy, *topology)?;
+    let mut groups = Vec::new();
+    for point in points {
+        for side @ (strategy, topology) in sides {
             let on = topology.map_or_else(String::new, |name| format!(" on {name}"));
-            Some(BarGroup {
-                name: format!("{strategy}{on}"),
+            let mut labels = vec![format!("{strategy}{on}")];
+            if points.len() > 1 {
+                labels.extend(results.point_labels(*point));
+            }
+            groups.extend(bar(results, claim, metric, *point, *side).map(|bar| BarGroup {
+                name: labels.join(", "),
                 bars: vec![bar],
-            })
-        })
-        .collect();
+            }));
+        }
+    }
     let mut reached: Vec<f64> = groups
         .iter()
         .flat_map(|group| &group.bars)
         .flat_map(marks)
         .collect();
-    reached.extend(thresholds.iter().map(|bound| match bound {
-        ThresholdLine::Level(at, _) | ThresholdLine::Upright(at, _) => *at,
-    }));
+    reached.extend(thresholds.iter().map(position));
     let request = claim.request.iter().map(|kind| format!("only {kind}"));
     let at = values(claim)
         .iter()

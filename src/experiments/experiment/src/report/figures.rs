@@ -360,7 +360,7 @@ fn samples<'a>(results: &'a RunResults, figure: &CustomFigure) -> Vec<TrialGroup
 
 /// Returns `true` if the plan as written adds a data point to a curve over the sweep. It does if
 /// its `x` is a number that is not swept and its other values match a sweep point.
-fn extends_a_line(results: &RunResults, x: &str) -> bool {
+pub(super) fn extends_a_line(results: &RunResults, x: &str) -> bool {
     let swept = &results.description.points[1..];
     let written = results.values(0);
     let Some(axis) = written.iter().position(|(label, _)| label == x) else {

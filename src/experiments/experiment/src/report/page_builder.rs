@@ -141,7 +141,11 @@ fn outcome(input: &PageInput) -> Vec<Section> {
 
 /// Lists how many trials each longhaul version ran, if the run used several versions.
 pub(super) fn versions(results: &RunResults) -> Option<String> {
-    let all = run::versions(&results.description.version, &results.records);
+    let originals = results.records.iter().filter(|record| {
+        let id = record.trial_id();
+        results.metadata.metadata.original(id) == id
+    });
+    let all = run::versions(&results.description.version, originals);
     let text = all
         .iter()
         .map(|(version, count)| format!("longhaul {version} ({})", counted(*count, "trial")));

@@ -369,7 +369,7 @@ fn needs(claim: &Claim, judged: &JudgedClaim, results: &RunResults) -> Option<St
 }
 
 /// Returns the indices of the sweep points that a claim applies to.
-fn selected_points(claim: &Claim, results: &RunResults) -> Vec<usize> {
+pub(super) fn selected_points(claim: &Claim, results: &RunResults) -> Vec<usize> {
     let points = &results.description.points;
     (0..points.len())
         .filter(|point| match &claim.at {
@@ -393,6 +393,8 @@ fn find(
     let points = &results.description.points;
     let selected = selected_points(claim, results);
     let all = claim.at.is_some();
+    // A point that repeats the plan as written is neither counted nor mentioned again.
+    let twin = results.metadata.metadata.twin().filter(|_| selected.contains(&0));
     let combine = |first: IntervalMethod, others: IntervalMethod| {
         let mut judged = Vec::new();
         let mut assumes = BTreeSet::new();
@@ -403,7 +405,9 @@ fn find(
             if verdict.verdict != Verdict::Unclear {
                 assumes.extend(&verdict.assumes);
             }
-            trials = trials + verdict.trials;
+            if Some(*point) != twin {
+                trials = trials + verdict.trials;
+            }
             judged.push((values_in_words(&points[*point].varied), verdict));
         }
         let judged_points: Vec<JudgedPoint> = judged
@@ -421,12 +425,6 @@ fn find(
         } else {
             over_points(judged, all)
         };
-        // The plan as written needs no second mention as a point of the sweep.
-        let twin = results
-            .metadata
-            .metadata
-            .twin()
-            .filter(|_| selected.contains(&0));
         let others = judged_points
             .iter()
             .zip(&selected)

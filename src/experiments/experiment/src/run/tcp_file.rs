@@ -23,7 +23,7 @@ impl RunDirectory {
     }
 
     /// Returns the distinct TCP settings that these trials have recorded, each with its number of
-    /// trials.
+    /// trials. Copies at a sweep point that repeats the plan as written do not count.
     pub fn tcp_states(
         &self,
         records: &[TrialRecord],
@@ -31,7 +31,8 @@ impl RunDirectory {
         let mut all: Vec<(TcpRecord, usize)> = Vec::new();
         for record in records {
             let file = self.path().join(TRIALS).join(&record.id).join(FILE);
-            if !file.exists() {
+            let id = record.trial_id();
+            if !file.exists() || self.metadata().original(id) != id {
                 continue;
             }
             let state = read_json(&file)?;

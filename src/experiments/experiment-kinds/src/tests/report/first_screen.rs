@@ -1,5 +1,7 @@
 //! Tests of the answer that the terminal and the top of the page give.
 
+use longhaul_report::plot::Picture;
+
 use super::*;
 
 /// A plan without a question, claims or figures. A request takes a round trip and 2 ms.
@@ -209,6 +211,88 @@ fn last_line_ranks_the_strategies_and_counts_the_claims() {
             ", any 42.0 ms to 142.0 ms; claims: 1 held",
         ],
     );
+}
+
+#[test]
+fn last_line_names_the_baseline_among_many_strategies() {
+    let strategies: Vec<String> = (1..=13)
+        .map(|number| format!("{{name: s{number}, policy: round-robin}}"))
+        .collect();
+    let plan = BARE.replace("{name: only, policy: round-robin}", &strategies.join(", "))
+        + "claims: [{says: faster, metric: p90, of: s1, below: s10}]
+sweep: [{label: delay, vary: topologies.0.uniform.delay, over: [20ms, 70ms]}]
+";
+    assert_has(
+        &last_line(&plan),
+        &["s7 42.0 ms to 142.0 ms, 2 more, s10 42.0 ms to 142.0 ms, 2 more, s13 "],
+    );
+}
+
+/// Returns the whole milliseconds that the figure of a claim `at: everywhere` shows.
+fn claimed_means(sweep: &str) -> Vec<String> {
+    let plan = format!(
+        "{BARE}sweep: [{sweep}]
+claims: [{{says: fast, metric: p50, of: only, atMost: 1s, at: everywhere}}]
+"
+    );
+    let folder = tempfile::tempdir().expect("a folder");
+    run_plan(&plan, usize::MAX, folder.path());
+    let (directory, description) = RunDirectory::existing(folder.path()).expect("a run");
+    let report = make(&directory, &description).expect("a report");
+    let figures = report.page.figures();
+    let figure = figures.iter().find(|figure| figure.name == "claim-1");
+
+    let mut means: Vec<f64> = match &figure.expect("a figure").picture {
+        Picture::Lines(chart) => {
+            let points = chart.lines.iter().flat_map(|line| &line.points);
+            points.map(|point| point.at.1).collect()
+        }
+        Picture::Bars(chart) => {
+            let bars = chart.groups.iter().flat_map(|group| &group.bars);
+            bars.filter_map(|bar| bar.value).collect()
+        }
+        other => panic!("{other:?}"),
+    };
+    means.retain(|mean| mean.is_finite());
+    means.sort_by(f64::total_cmp);
+    let mut texts: Vec<String> = means.iter().map(|mean| format!("{mean:.0}")).collect();
+    texts.dedup();
+    texts
+}
+
+#[test]
+fn figure_of_a_claim_shows_every_judged_point() {
+    let delays = "{label: delay, vary: topologies.0.uniform.delay, over: [30ms, 70ms]}";
+    let work = "{label: work, vary: balancing.service.time.fixed, over: [4ms, 6ms]}";
+    assert_eq!(claimed_means(delays), ["42", "62", "142"]);
+    // The plan as written lies on no curve of this sweep.
+    assert_eq!(
+        claimed_means(&format!("{delays}, {work}")),
+        ["42", "64", "66", "144", "146"]
+    );
+}
+
+#[test]
+fn verdict_counts_copies_of_trials_once() {
+    let plan = format!(
+        "{BARE}sweep: [{{vary: topologies.0.uniform.delay, over: [20ms, 70ms]}}]
+claims: [{{says: fast, metric: p50, of: only, atMost: 1s, at: everywhere}}]
+"
+    );
+    let folder = tempfile::tempdir().expect("a folder");
+    run_plan(&plan, usize::MAX, folder.path());
+    let (judged, ..) = compose(folder.path());
+    assert_eq!(judged[0].trials.planned, 2);
+}
+
+#[test]
+fn cell_has_the_mean_and_range_of_trials_in_two_groups() {
+    let plan = include_str!("../../balancing/template.yaml");
+    let folder = tempfile::tempdir().expect("a folder");
+    run_plan(plan, usize::MAX, folder.path());
+    let (_, summary, _) = compose(folder.path());
+    // Seven trials have 100 %, and one has 50 %.
+    assert_has(&summary, &["93.8 (50.0–100.0)"]);
 }
 
 #[test]

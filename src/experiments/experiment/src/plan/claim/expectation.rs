@@ -86,6 +86,18 @@ impl ExpectedResult {
     }
 
     /// Returns the reason why the claim is untestable.
+    /// Returns `true` if the claim is about this strategy, or compares another with it.
+    pub(crate) fn names_strategy(&self, name: &str) -> bool {
+        match self {
+            Self::Between { of, .. } | Self::Growth { of, .. } | Self::Rise { of, .. } => of == name,
+            Self::Above { of, than: other, .. }
+            | Self::Below { of, than: other, .. }
+            | Self::Ratio { of, over: other, .. }
+            | Self::Crossing { of, with: other, .. } => of == name || other == name,
+            Self::NotTestable(_) => false,
+        }
+    }
+
     pub fn reason(&self) -> Option<&str> {
         match self {
             Self::NotTestable(why) => Some(why),

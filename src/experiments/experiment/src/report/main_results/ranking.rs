@@ -14,6 +14,8 @@ struct Entry<'a> {
     observations: Vec<&'a Observation>,
     /// The number of conditions in which it is the best, or 0 if no other strategy ever is.
     leads: usize,
+    /// True if the main claim names the strategy.
+    is_claimed: bool,
 }
 
 impl MainResults<'_> {
@@ -66,6 +68,9 @@ impl MainResults<'_> {
             .collect();
         let has_one_leader = leaders.iter().all(|leader| *leader == leaders[0]);
 
+        let mut claims = self.results.description.claims.iter();
+        let claim = claims.find(|claim| claim.expectation.metric().is_some());
+
         let mut entries = Vec::new();
         for (index, strategy) in strategies.iter().enumerate() {
             if records.iter().any(|record| record.strategy == index) {
@@ -77,6 +82,7 @@ impl MainResults<'_> {
                         .iter()
                         .filter(|leader| !has_one_leader && **leader == index)
                         .count(),
+                    is_claimed: claim.is_some_and(|claim| claim.expectation.names_strategy(&strategy.name)),
                 });
             }
         }
@@ -98,8 +104,8 @@ fn leader(metric: &MetricDescription, observations: &[Observation]) -> Option<us
     Some(*index)
 }
 
-/// Lists the best entries and the worst. Those with invalid or missing values come last, as their
-/// means flatter.
+/// Lists the best entries, the worst, and those of the main claim. Entries with invalid or missing
+/// values come last, as their means flatter.
 fn list_best(metric: &MetricDescription, mut entries: Vec<Entry>) -> String {
     entries.sort_by(|a, b| {
         let by_sum = match metric.better {
@@ -109,12 +115,18 @@ fn list_best(metric: &MetricDescription, mut entries: Vec<Entry>) -> String {
         a.gaps().cmp(&b.gaps()).then(by_sum)
     });
 
-    let mut parts: Vec<String> = entries.iter().map(|entry| entry.text(metric)).collect();
-    let middle = MAX_VALUES - 1..parts.len().saturating_sub(1);
-    if middle.len() > 1 {
-        let omitted = format!("{} more", middle.len());
-        parts.splice(middle, [omitted]);
-    }
+    let middle = MAX_VALUES - 1..entries.len().saturating_sub(1);
+    let marked: Vec<(&Entry, bool)> = (0..)
+        .zip(&entries)
+        .map(|(rank, entry)| (entry, middle.contains(&rank) && !entry.is_claimed))
+        .collect();
+    let parts: Vec<String> = marked
+        .chunk_by(|(_, may_omit), (_, may_omit_next)| *may_omit && *may_omit_next)
+        .map(|run| match run {
+            [(entry, _)] => entry.text(metric),
+            omitted => format!("{} more", omitted.len()),
+        })
+        .collect();
     parts.join(", ")
 }
 
