@@ -115,17 +115,26 @@ fn nodes_run_on_the_hosts_of_their_regions() {
     in_own_namespaces(|| {
         let fixture = set_up(WHERE);
         fixture.inventory("geo.yaml", by_v4, |host| {
-            format!("interface: eth0, region: {}", ["oslo", "rome", "paris"][host])
+            format!(
+                "interface: eth0, region: {}",
+                ["oslo", "rome", "paris"][host]
+            )
         });
         let run = ["run", "plan.yaml", "--hosts", "geo.yaml", "--output", "out"];
         let (summary, _) = fixture.run_expecting(&run, 0);
-        assert!(summary.contains("hosts: oslo on n1, paris on n3"), "{summary}");
+        assert!(
+            summary.contains("hosts: oslo on n1, paris on n3"),
+            "{summary}"
+        );
 
         let out = fixture.path("out");
         let record: Value = serde_json::from_str(&text(&out, "run.json")).unwrap();
         assert_eq!(record["hosts"][0]["nodes"]["paris"], "n3");
         for (node, host) in [("oslo", 0), ("paris", 2)] {
-            let log = text(&out, &format!("trials/p0-t0-r0-s0/logs/prepare-1-{node}.log"));
+            let log = text(
+                &out,
+                &format!("trials/p0-t0-r0-s0/logs/prepare-1-{node}.log"),
+            );
             let address = log.lines().last().unwrap();
             assert!(by_v4(host).ends_with(address), "{node}: {log}");
         }

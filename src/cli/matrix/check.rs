@@ -54,7 +54,8 @@ pub(super) fn run(args: &CheckArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
     };
     let matrix = intended.matrix();
     if let Some(file) = args.source.impairment_file() {
-        let programs = LabPrograms::parse(file, &read_text(file)?, matrix.names(), intended.regions())?;
+        let programs =
+            LabPrograms::parse(file, &read_text(file)?, matrix.names(), intended.regions())?;
         output::eprint(programs.iter().flat_map(LabPrograms::warnings));
     }
     let delays: Vec<_> = matrix

@@ -105,7 +105,9 @@ timeline:
             _ => longhaul_formats::read_bytes(path),
         })?;
         let rows = plan.points[0].scenario.describe().into_iter();
-        let lines: Vec<_> = rows.map(|(name, text)| format!("{name}: {text}\n")).collect();
+        let lines: Vec<_> = rows
+            .map(|(name, text)| format!("{name}: {text}\n"))
+            .collect();
         Ok(lines.concat())
     }
 

@@ -74,12 +74,10 @@ impl InventorySelection {
 
     fn regional_members(&self) -> Option<Vec<LookupNode>> {
         let hosts = &self.inventory.hosts;
-        hosts.iter().any(|host| host.region.is_some()).then(|| {
-            hosts
-                .iter()
-                .map(Host::lookup_node)
-                .collect()
-        })
+        hosts
+            .iter()
+            .any(|host| host.region.is_some())
+            .then(|| hosts.iter().map(Host::lookup_node).collect())
     }
 }
 
@@ -124,7 +122,11 @@ impl TestbedSelection for InventorySelection {
         self.push = self.push.for_dry_run();
     }
 
-    fn connect_for_trials(&self, names: &[NodeName], regions: &Regions) -> Result<TrialNodes, TestbedError> {
+    fn connect_for_trials(
+        &self,
+        names: &[NodeName],
+        regions: &Regions,
+    ) -> Result<TrialNodes, TestbedError> {
         super::trial_nodes::connect(self.clone(), names, regions)
     }
 

@@ -211,7 +211,10 @@ fn entry(
         Some(at) => {
             let mut nodes = Vec::new();
             for name in &at.value {
-                add_new(&mut nodes, select(&name.value, name.spot, input.topologies)?);
+                add_new(
+                    &mut nodes,
+                    select(&name.value, name.spot, input.topologies)?,
+                );
             }
             Some(nodes)
         }

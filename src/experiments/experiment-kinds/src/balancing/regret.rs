@@ -55,13 +55,14 @@ fn oracle_share(plan: &BalancingScenario, trial: &Trial) -> Option<f64> {
         .collect();
     let candidates = LOADS.map(|load| {
         let chances = oracle::chances(&plan.qos, &rtts, service, load);
-        let demands = rates
-            .iter()
-            .zip(chances.chunks(instances.len()))
-            .map(|((_, rate), chances)| Demand {
-                rate: PerSecond(*rate),
-                chances: chances.to_vec(),
-            });
+        let demands =
+            rates
+                .iter()
+                .zip(chances.chunks(instances.len()))
+                .map(|((_, rate), chances)| Demand {
+                    rate: PerSecond(*rate),
+                    chances: chances.to_vec(),
+                });
         Candidate {
             demands: demands.collect(),
             limits: vec![service.rate(load); instances.len()],
@@ -297,9 +298,14 @@ mod tests {
             candidate.solve(0.9)
         });
 
-        let all = candidates.iter().filter_map(|candidate| candidate.solve(0.9));
+        let all = candidates
+            .iter()
+            .filter_map(|candidate| candidate.solve(0.9));
         let best = all.fold(0.0, f64::max);
-        assert!((found.expect("a share") - best).abs() < 1e-6, "{found:?}, not {best}");
+        assert!(
+            (found.expect("a share") - best).abs() < 1e-6,
+            "{found:?}, not {best}"
+        );
         assert_eq!(solved, 1);
     }
 

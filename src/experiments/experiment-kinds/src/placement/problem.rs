@@ -46,18 +46,19 @@ pub(super) fn problem(
         }
     }
 
-    let services = graph
-        .services
-        .into_iter()
-        .zip(initial)
-        .enumerate()
-        .map(|(index, (service, current))| Service {
-            name: service.name,
-            demand: vec![service.cpu, service.memory],
-            allowed: pinned.contains(&index).then(|| Vec::from_iter(current)),
-            current,
-            group: 0,
-        });
+    let services =
+        graph
+            .services
+            .into_iter()
+            .zip(initial)
+            .enumerate()
+            .map(|(index, (service, current))| Service {
+                name: service.name,
+                demand: vec![service.cpu, service.memory],
+                allowed: pinned.contains(&index).then(|| Vec::from_iter(current)),
+                current,
+                group: 0,
+            });
     let overload = match scenario.overload_price {
         Some(price) => Overload::Priced(Cost::from_kb_ms(price)),
         None => Overload::Forbidden,

@@ -57,7 +57,11 @@ pub(super) fn describe(scenario: &PlacementScenario) -> Vec<(String, String)> {
 
 fn services(services: &ServiceSource) -> String {
     match services {
-        ServiceSource::Graph { file, graph, pinned } => {
+        ServiceSource::Graph {
+            file,
+            graph,
+            pinned,
+        } => {
             let count = graph.services.len();
             let text = format!("{file}: {count} services, {} calls", graph.calls());
             let names: Vec<&str> = pinned

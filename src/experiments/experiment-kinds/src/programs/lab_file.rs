@@ -45,7 +45,12 @@ struct LabFile {
 
 impl LabPrograms {
     /// Parses the programs of a lab file for these nodes and regions. Returns `None` if it has none.
-    pub fn parse(file: &Path, text: &str, nodes: &[NodeName], regions: &Regions) -> Result<Option<Self>, PlanError> {
+    pub fn parse(
+        file: &Path,
+        text: &str,
+        nodes: &[NodeName],
+        regions: &Regions,
+    ) -> Result<Option<Self>, PlanError> {
         let in_file = |error: PlanError| error.in_file(file);
         let document: LabFile = parse_all(text.as_bytes()).map_err(in_file)?;
         let Some(section) = document.programs else {

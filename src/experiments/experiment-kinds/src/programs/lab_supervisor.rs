@@ -218,8 +218,9 @@ fn supervise(
     let result = StartupLog::around(|| detach(&mut status_pipe)).and_then(|log| {
         let mut log = Some(log);
         let names: Vec<NodeName> = lab.nodes().iter().map(|node| node.name.clone()).collect();
-        let mut programs = LabPrograms::parse(&request.file, &request.text, &names, &request.regions)?
-            .ok_or(LabProgramsError::NoPrograms)?;
+        let mut programs =
+            LabPrograms::parse(&request.file, &request.text, &names, &request.regions)?
+                .ok_or(LabProgramsError::NoPrograms)?;
         programs.use_checkout()?;
         longhaul_netns::watch_connections(folder).map_err(LabProgramsError::WatchSockets)?;
         programs.run(lab, nodes, &request.run, folder, Some(socket), &mut || {

@@ -219,7 +219,9 @@ impl LabExecutor {
             PreparedTestbed::build(
                 (key, backend),
                 &network,
-                self.remote.as_ref().map(|connect| (connect, trial.topology)),
+                self.remote
+                    .as_ref()
+                    .map(|connect| (connect, trial.topology)),
                 self.scale,
                 &|name, text| Ok(self.directory.write(name, text)?),
                 &self.progress,

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::plan::{Claim, CustomFigure, ExpectedResult, REQUEST, STRATEGY, SweepPointSelection, TOPOLOGY};
+use crate::plan::{
+    Claim, CustomFigure, ExpectedResult, REQUEST, STRATEGY, SweepPointSelection, TOPOLOGY,
+};
 use crate::run::MetricDescription;
 use longhaul_report::number;
 use longhaul_report::page::Block;
@@ -10,9 +12,9 @@ use longhaul_report::plot::{Axis, Bar, BarChart, BarGroup, LineChart, Picture, T
 
 use super::page_blocks::{capital, figure, heights, marks};
 use super::results::RunResults;
+use super::trial_plots::BAR_MARKS;
 use super::verdict::selected_points;
 use super::{figures, sweep};
-use super::trial_plots::BAR_MARKS;
 
 /// A strategy on one topology, or on all.
 type Side<'a> = (&'a str, Option<&'a str>);
@@ -46,7 +48,8 @@ fn picture(results: &RunResults, claim: &Claim, metric: &MetricDescription) -> O
         .into_iter()
         .flatten()
         .collect();
-        let lines = longest_axis(results, &points).and_then(|x| curves(results, claim, metric, sides, x));
+        let lines =
+            longest_axis(results, &points).and_then(|x| curves(results, claim, metric, sides, x));
         Some(match lines {
             Some(lines) => with_levels(lines, metric, thresholds).into(),
             None => bars(results, claim, metric, &points, sides, thresholds).into(),
@@ -122,7 +125,9 @@ fn longest_axis<'a>(results: &'a RunResults, points: &[usize]) -> Option<&'a str
     let all = &results.description.points;
     let axes = all.get(1)?.varied.iter().enumerate();
     let lengths = axes.map(|(axis, (label, _))| {
-        let values = points.iter().filter_map(|point| results.values(*point).get(axis));
+        let values = points
+            .iter()
+            .filter_map(|point| results.values(*point).get(axis));
         (values.collect::<BTreeSet<_>>().len(), label.as_str())
     });
     let (length, label) = lengths.rev().max_by_key(|(length, _)| *length)?;
@@ -293,10 +298,12 @@ fn bars(
             if points.len() > 1 {
                 labels.extend(results.point_labels(*point));
             }
-            groups.extend(bar(results, claim, metric, *point, *side).map(|bar| BarGroup {
-                name: labels.join(", "),
-                bars: vec![bar],
-            }));
+            groups.extend(
+                bar(results, claim, metric, *point, *side).map(|bar| BarGroup {
+                    name: labels.join(", "),
+                    bars: vec![bar],
+                }),
+            );
         }
     }
     let mut reached: Vec<f64> = groups

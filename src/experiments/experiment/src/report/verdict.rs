@@ -394,7 +394,11 @@ fn find(
     let selected = selected_points(claim, results);
     let all = claim.at.is_some();
     // A point that repeats the plan as written is neither counted nor mentioned again.
-    let twin = results.metadata.metadata.twin().filter(|_| selected.contains(&0));
+    let twin = results
+        .metadata
+        .metadata
+        .twin()
+        .filter(|_| selected.contains(&0));
     let combine = |first: IntervalMethod, others: IntervalMethod| {
         let mut judged = Vec::new();
         let mut assumes = BTreeSet::new();

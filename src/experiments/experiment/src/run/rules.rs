@@ -214,7 +214,9 @@ const CORRECTIONS: &[Correction] = &[
     Correction {
         rules: Rules(9),
         error: "a node could run on the host of another node or region",
-        affects: |plan| plan.has_value("testbed", "hosts") || plan.has_value("testbed", "kubernetes"),
+        affects: |plan| {
+            plan.has_value("testbed", "hosts") || plan.has_value("testbed", "kubernetes")
+        },
     },
 ];
 

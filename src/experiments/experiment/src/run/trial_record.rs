@@ -61,7 +61,10 @@ pub(crate) fn with_other_program<'a>(
 
 /// Returns the longhaul versions that ran trials, with their trial counts. Records without a
 /// version are attributed to the version `began`.
-pub fn versions<'a>(began: &'a str, records: impl IntoIterator<Item = &'a TrialRecord>) -> Vec<(&'a str, usize)> {
+pub fn versions<'a>(
+    began: &'a str,
+    records: impl IntoIterator<Item = &'a TrialRecord>,
+) -> Vec<(&'a str, usize)> {
     let versions = records.into_iter().map(|record| record.version.as_deref());
     occurrences(versions.map(|version| version.unwrap_or(began)))
 }

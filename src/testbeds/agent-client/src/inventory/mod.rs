@@ -23,8 +23,8 @@ use serde::{Deserialize, Serialize};
 
 use longhaul_agent::protocol::ALL_INTERFACES;
 use longhaul_core::sanitize::OneLine;
-use longhaul_network::intended::LookupNode;
 use longhaul_core::topology::NodeName;
+use longhaul_network::intended::LookupNode;
 
 pub use host_access::{ContainerName, Engine, HostAccess};
 pub use name_list::NameListError;

@@ -118,16 +118,26 @@ mod tests {
         let mut regions = Regions::default();
         regions.add("eu", vec![true, true]);
         regions.add("north", vec![false, true]);
-        assert_eq!(assign("rome oslo", &regions, "h1@north h2@eu").unwrap(), "h2 h1");
+        assert_eq!(
+            assign("rome oslo", &regions, "h1@north h2@eu").unwrap(),
+            "h2 h1"
+        );
     }
 
     #[test]
     fn partial_match_is_refused() {
         for (nodes, hosts, node, free) in [
-            ("client db cache", "db client cahce", "`cache`", "one of cahce"),
+            (
+                "client db cache",
+                "db client cahce",
+                "`cache`",
+                "one of cahce",
+            ),
             ("us-n1 us-n2", "h1@us h2@eu", "`us-n2`", "one of h2"),
         ] {
-            let error = assign(nodes, &Regions::default(), hosts).unwrap_err().to_string();
+            let error = assign(nodes, &Regions::default(), hosts)
+                .unwrap_err()
+                .to_string();
             assert!(error.contains(node) && error.ends_with(free), "{error}");
         }
     }

@@ -41,7 +41,11 @@ pub trait TestbedSelection {
 
     /// Connects to one node for each of the `names` of a plan's topology, in that order. See
     /// [`assign_hosts`](super::assign_hosts).
-    fn connect_for_trials(&self, _names: &[NodeName], _regions: &Regions) -> Result<TrialNodes, TestbedError> {
+    fn connect_for_trials(
+        &self,
+        _names: &[NodeName],
+        _regions: &Regions,
+    ) -> Result<TrialNodes, TestbedError> {
         Err(TestbedError::new(
             ErrorKind::Unsupported,
             "plans run only in their own labs, on ssh hosts, or on the nodes of a cluster",

@@ -33,7 +33,11 @@ impl TestbedSelection for NodeSelection {
         Ok(testbed)
     }
 
-    fn connect_for_trials(&self, names: &[NodeName], regions: &Regions) -> Result<TrialNodes, TestbedError> {
+    fn connect_for_trials(
+        &self,
+        names: &[NodeName],
+        regions: &Regions,
+    ) -> Result<TrialNodes, TestbedError> {
         let nodes = self.nodes(ConnectPurpose::Inspect)?;
         self.objects_of(&nodes).ensure_none()?;
         super::super::trial_nodes::connect(&self.kubectl, hosts(&nodes)?, names, regions)

@@ -54,7 +54,10 @@ pub(super) fn change(
     }
     let Ok([change]) = <[_; 1]>::try_from(changes) else {
         let kinds = "link, partition, kill, pause, resume, restart, start, powerLoss, skew or run";
-        return Err(invalid(location, format!("an event needs exactly one of {kinds}")));
+        return Err(invalid(
+            location,
+            format!("an event needs exactly one of {kinds}"),
+        ));
     };
     Ok(change)
 }

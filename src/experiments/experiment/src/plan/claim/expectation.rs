@@ -89,11 +89,21 @@ impl ExpectedResult {
     /// Returns `true` if the claim is about this strategy, or compares another with it.
     pub(crate) fn names_strategy(&self, name: &str) -> bool {
         match self {
-            Self::Between { of, .. } | Self::Growth { of, .. } | Self::Rise { of, .. } => of == name,
-            Self::Above { of, than: other, .. }
-            | Self::Below { of, than: other, .. }
-            | Self::Ratio { of, over: other, .. }
-            | Self::Crossing { of, with: other, .. } => of == name || other == name,
+            Self::Between { of, .. } | Self::Growth { of, .. } | Self::Rise { of, .. } => {
+                of == name
+            }
+            Self::Above {
+                of, than: other, ..
+            }
+            | Self::Below {
+                of, than: other, ..
+            }
+            | Self::Ratio {
+                of, over: other, ..
+            }
+            | Self::Crossing {
+                of, with: other, ..
+            } => of == name || other == name,
             Self::NotTestable(_) => false,
         }
     }

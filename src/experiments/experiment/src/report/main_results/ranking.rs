@@ -82,7 +82,8 @@ impl MainResults<'_> {
                         .iter()
                         .filter(|leader| !has_one_leader && **leader == index)
                         .count(),
-                    is_claimed: claim.is_some_and(|claim| claim.expectation.names_strategy(&strategy.name)),
+                    is_claimed: claim
+                        .is_some_and(|claim| claim.expectation.names_strategy(&strategy.name)),
                 });
             }
         }

@@ -122,7 +122,12 @@ impl IlpPlugin {
         if assignment.variables() > self.max_variables {
             return None;
         }
-        let shares = assignment.solve(self.backend, self.method != "simplex", self.bound_ms, time_up)?;
+        let shares = assignment.solve(
+            self.backend,
+            self.method != "simplex",
+            self.bound_ms,
+            time_up,
+        )?;
         Some(assignment.rounded(cluster, &shares))
     }
 }
@@ -144,9 +149,12 @@ impl Scorer for IlpPlugin {
         if self.answers_coefficients || nodes.len() > self.max_variables {
             return marks(&shares, self.objectives.rounded);
         }
-        let Some(solution) =
-            assignment.solve(self.backend, self.method != "simplex", self.bound_ms, NO_DEADLINE)
-        else {
+        let Some(solution) = assignment.solve(
+            self.backend,
+            self.method != "simplex",
+            self.bound_ms,
+            NO_DEADLINE,
+        ) else {
             return marks(&shares, self.objectives.rounded);
         };
         let products: Vec<f64> = shares

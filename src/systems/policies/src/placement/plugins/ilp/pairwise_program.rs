@@ -58,7 +58,11 @@ impl<'a> PairwiseProgram<'a> {
     }
 
     /// Returns the best nodes that the solver finds in time, or `None` if it finds none for some pod.
-    pub(super) fn solve(&self, backend: SolverBackend, time_up: TimeUp<'_>) -> Option<Incumbent<Vec<NodeIndex>>> {
+    pub(super) fn solve(
+        &self,
+        backend: SolverBackend,
+        time_up: TimeUp<'_>,
+    ) -> Option<Incumbent<Vec<NodeIndex>>> {
         if self.nodes.iter().any(Vec::is_empty) {
             return None;
         }
@@ -91,13 +95,11 @@ impl<'a> PairwiseProgram<'a> {
         let outputs: Vec<Variable> = assignment_variables.iter().flatten().copied().collect();
         let found = backend.maximise(variables, objective, constraints, &outputs, time_up)?;
         let mut values = found.values.into_iter();
-        let nodes = self.nodes
-            .iter()
-            .map(|nodes| {
-                let values: Vec<f64> = values.by_ref().take(nodes.len()).collect();
-                let index = values.iter().position(|value| *value > 0.5)?;
-                Some(nodes[index])
-            });
+        let nodes = self.nodes.iter().map(|nodes| {
+            let values: Vec<f64> = values.by_ref().take(nodes.len()).collect();
+            let index = values.iter().position(|value| *value > 0.5)?;
+            Some(nodes[index])
+        });
         Some(Incumbent {
             values: nodes.collect::<Option<_>>()?,
             is_optimal: found.is_optimal,

@@ -142,7 +142,11 @@ mod tests {
         let weights = weights();
         let mut variables = ProblemVariables::new();
         let items = variables.add_vector(variable().binary(), weights.len());
-        let total: Expression = items.iter().zip(&weights).map(|(item, weight)| *weight * *item).sum();
+        let total: Expression = items
+            .iter()
+            .zip(&weights)
+            .map(|(item, weight)| *weight * *item)
+            .sum();
         let fits = vec![total.clone().leq(CAPACITY)];
 
         let found = SolverBackend::Microlp.maximise(variables, total, fits, &items, time_up)?;
@@ -163,14 +167,20 @@ mod tests {
         let best = sums.into_iter().fold(0.0, f64::max);
 
         let found = fill(NO_DEADLINE).expect("a solution");
-        assert!(found.is_optimal && (found.values - best).abs() < 1e-4, "{found:?}, not {best}");
+        assert!(
+            found.is_optimal && (found.values - best).abs() < 1e-4,
+            "{found:?}, not {best}"
+        );
     }
 
     #[test]
     fn search_ends_with_its_best_solution_when_time_is_up() {
         let checks = AtomicU32::new(0);
         let found = fill(&|| checks.fetch_add(1, Ordering::Relaxed) >= 20).expect("a solution");
-        assert!(!found.is_optimal && found.values <= CAPACITY + 1e-4, "{found:?}");
+        assert!(
+            !found.is_optimal && found.values <= CAPACITY + 1e-4,
+            "{found:?}"
+        );
         assert_eq!(checks.into_inner(), 21);
         assert!(fill(&|| true).is_none());
     }
