@@ -18,7 +18,13 @@ pub(super) fn connect(
     regions: &Regions,
 ) -> Result<TrialNodes, TestbedError> {
     let all = &list.inventory.hosts;
-    let candidates: Vec<_> = all.iter().map(Host::lookup_node).collect();
+    let mut candidates: Vec<_> = all.iter().map(Host::lookup_node).collect();
+    for (candidate, host) in candidates.iter_mut().zip(all) {
+        // A host that cannot run programs must not take the place of another in its region.
+        if host.reach != HostAccess::Program {
+            candidate.region = None;
+        }
+    }
     let hosts: Vec<Host> = assign_hosts(names, regions, &candidates)?
         .into_iter()
         .map(|host| all[host].clone())

@@ -17,7 +17,7 @@ use super::{
     NodeSelection, QueueDiscipline, RequestSource, ServiceSettings, TimelineEvent, TracedRequest,
 };
 use crate::node_capacities::known;
-use crate::node_selection::{add_new, select, select_all};
+use crate::node_selection::select;
 use crate::shared_plan_fields::{
     MAX_DURATION, ServiceTimeDocument, bounded, cores, event_matrix, profile, service_time, trace,
     unknown, word,
@@ -211,10 +211,7 @@ fn entry(
         Some(at) => {
             let mut nodes = Vec::new();
             for name in &at.value {
-                add_new(
-                    &mut nodes,
-                    select(&name.value, name.spot, input.topologies)?,
-                );
+                nodes.extend(select(&name.value, name.spot, input.topologies)?);
             }
             Some(nodes)
         }
@@ -373,7 +370,13 @@ fn crowd(
     let each = each(document.each, location)?;
     let nodes = match (document.nodes, document.on.as_slice()) {
         (Some(count), []) if count > 0 => NodeSelection::Drawn(count),
-        (None, names @ [_, ..]) => NodeSelection::Named(select_all(names, location, topologies)?),
+        (None, names @ [_, ..]) => {
+            let mut nodes = Vec::new();
+            for name in names {
+                nodes.extend(select(name, location, topologies)?);
+            }
+            NodeSelection::Named(nodes)
+        }
         _ => {
             let problem = PlanErrorKind::NoneOf("node; write `nodes: 15` or `on: [a, b]`");
             return Err((location, problem));
