@@ -200,7 +200,9 @@ mod tests {
     use crate::cli::Cli;
 
     /// Options that name files or folders to read.
-    const INPUTS: [&str; 45] = [
+    const INPUTS: [&str; 46] = [
+        // Written only if it is empty or holds the state of a CPU.
+        "node_cpu",
         // Never replaced, and extended only if it is a trace.
         "append",
         "base",

@@ -45,6 +45,7 @@ fn wrap_finds_its_lab_without_the_variables_of_a_login() {
             "--rtt",
             "2ms",
             "--require-traffic=no",
+            "--tolerance=100%,1min",
             "--",
             "./longhaul",
             "reject",

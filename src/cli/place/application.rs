@@ -42,7 +42,8 @@ pub(super) fn services_file(application: &Application) -> String {
 }
 
 /// Adds the application's traffic to `draft`, and keeps its pinned services on their nodes.
-pub(super) fn apply(application: &Application, draft: &mut Draft) -> anyhow::Result<()> {
+/// Returns the position of each of its services in `draft`.
+pub(super) fn apply(application: &Application, draft: &mut Draft) -> anyhow::Result<Vec<usize>> {
     let names = draft.services.iter().map(|service| service.name.as_str());
     let known: std::collections::BTreeMap<&str, usize> = names.zip(0..).collect();
     let mut indices = Vec::new();
@@ -73,5 +74,5 @@ pub(super) fn apply(application: &Application, draft: &mut Draft) -> anyhow::Res
         "these services are pinned, but have no node: {}; give their nodes with --current",
         free.join(", ")
     );
-    Ok(())
+    Ok(indices)
 }

@@ -4,6 +4,8 @@ mod application;
 mod plot;
 mod report;
 mod solve;
+mod time_report;
+mod workload;
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -34,6 +36,7 @@ use longhaul_policies::placement::{Cost, Objective, Overload, Problem, explain, 
 
 use report::PlacementReport;
 pub(super) use solve::{parse_settings, placer};
+use workload::WorkloadArgs;
 
 const EDGES: &str = include_str!("../../../placements/social-network/edges.csv");
 const NODES: &str = include_str!("../../../placements/social-network/nodes.yaml");
@@ -70,11 +73,14 @@ The cost of a placement, in KB·ms, is the sum over all pairs of services of req
 delay and response bytes × return delay, each weighted 0.5. Capacities are hard limits unless
 --overload-price is given.
 
+If --traffic is an application with requests, `search` minimises its predicted mean response time
+instead, unless there are weights or prices.
+
 With --kube, the command recommends moves for the Deployments of a namespace, and changes nothing.
 --traffic and --matrix then override the data observed in the cluster.
 
 Exit code: 0 all services fit or --overload-price allows the excess, 1 some do not fit (the output
-lists the missing resources), 2 invalid input.")]
+lists the missing resources) or --rate overloads a node, 2 invalid input.")]
 pub(super) struct PlaceArgs {
     /// Use the built-in example: 27 services on nine nodes
     #[arg(long, conflicts_with_all = ["traffic", "delays", "nodes", "services", "from"])]
@@ -99,6 +105,8 @@ pub(super) struct PlaceArgs {
     /// File with the current placement: the node that each service runs on now
     #[arg(long = "current", short = 'c', value_name = "FILE")]
     from: Option<PathBuf>,
+    #[command(flatten)]
+    workload: WorkloadArgs,
     /// Placement policy; see --list
     #[arg(long, value_name = "NAME", default_value = "search", add = shell_completion::placers())]
     policy: String,
@@ -207,7 +215,7 @@ pub(super) fn run(args: &PlaceArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
         super::overwrite_protection::write_picture(path, &plot::svg(&report), 2.0)?;
     }
     let fits = explain::is_allowed(&problem, &report.decision.placed.placement);
-    Ok(yes_or_no(fits))
+    Ok(yes_or_no(fits && report.overload().is_none()))
 }
 
 /// The name and content of a file.
@@ -311,9 +319,12 @@ fn problem(args: &PlaceArgs) -> anyhow::Result<Problem> {
     for note in notes {
         print_note(&note);
     }
-    if let Some(application) = &inputs.application {
-        application::apply(application, &mut draft)?;
-    }
+    let application = inputs.application.as_ref();
+    let indices = application.map(|application| application::apply(application, &mut draft));
+    let indices = indices.transpose()?;
+    let workload = args
+        .workload
+        .workload(application.zip(indices.as_deref()), &draft)?;
     draft.weights = weights(&args.weights)?;
     draft.objective = Objective {
         overload: args.overload_price.map_or(Overload::Forbidden, |price| {
@@ -322,7 +333,11 @@ fn problem(args: &PlaceArgs) -> anyhow::Result<Problem> {
         move_price: Cost::from_kb_ms(args.move_price),
         max_moves: args.max_moves,
     };
-    Ok(Problem::new(draft)?)
+    let problem = Problem::new(draft)?;
+    Ok(match workload {
+        Some(workload) => problem.with_workload(workload),
+        None => problem,
+    })
 }
 
 fn source((name, bytes): &NamedFile) -> Source<'_> {

@@ -8,10 +8,12 @@ use serde_json::{Value, json};
 use super::solve::PlacementDecision;
 use crate::cli::terminal::hanging;
 use longhaul_core::sanitize::OneLine;
+use longhaul_core::units::Span;
 use longhaul_policies::placement::explain::{
-    Reason, Shortage, moves, overloads, reason, shortages,
+    Reason, Shortage, moves, overloads, reason, reason_by_time, shortages,
 };
 use longhaul_policies::placement::files::shown;
+use longhaul_policies::placement::response_time::Predictor;
 use longhaul_policies::placement::{
     Evaluator, FALLBACK_NOTE, Loads, Placement, Problem, Valuation,
 };
@@ -30,11 +32,11 @@ impl PlacementReport<'_> {
         Evaluator::new(self.problem, placement.clone()).valuation()
     }
 
-    fn service(&self, service: usize) -> &str {
+    pub(super) fn service(&self, service: usize) -> &str {
         &self.problem.services()[service].name
     }
 
-    fn node(&self, node: usize) -> &str {
+    pub(super) fn node(&self, node: usize) -> &str {
         self.problem.hosts()[node].name.as_str()
     }
 
@@ -51,6 +53,18 @@ impl PlacementReport<'_> {
     pub(super) fn headline(&self) -> String {
         let before = self.value(&self.initial);
         let after = self.value(&self.decision.placed.placement);
+        let moves = format!(
+            "{} move{}",
+            after.moves,
+            if after.moves == 1 { "" } else { "s" }
+        );
+        match self.times().filter(|_| self.decision.is_by_time) {
+            Some([before, after]) => format!("{before} → {after}, {moves}"),
+            None => format!("{}, {moves}", self.cost_change(&before, &after)),
+        }
+    }
+
+    fn cost_change(&self, before: &Valuation, after: &Valuation) -> String {
         let proven = if self.decision.placed.proven {
             ", proven optimal"
         } else {
@@ -62,13 +76,7 @@ impl PlacementReport<'_> {
         } else {
             String::new()
         };
-        format!(
-            "{} → {}{share}{proven}, {} move{}",
-            before.traffic,
-            after.traffic,
-            after.moves,
-            if after.moves == 1 { "" } else { "s" }
-        )
+        format!("{} → {}{share}{proven}", before.traffic, after.traffic)
     }
 
     pub(super) fn text(&self, explained: bool) -> String {
@@ -88,7 +96,9 @@ impl PlacementReport<'_> {
             writeln!(text, "\n{}", hanging("", &note, 0, 100))?;
         }
         let moves = moves(self.problem, &self.decision.placed.placement);
-        if !moves.is_empty() {
+        if !moves.is_empty() && self.decision.is_by_time {
+            self.write_moves_by_time(text, &moves)?;
+        } else if !moves.is_empty() {
             let width = self.width();
             writeln!(
                 text,
@@ -124,14 +134,32 @@ impl PlacementReport<'_> {
             self.decision.took.as_secs_f64() * 1000.0
         )?;
         writeln!(text, "before     {}", self.initial_description())?;
-        writeln!(text, "cost       {}", self.headline())?;
+        if self.decision.is_by_time {
+            let change = self.cost_change(&self.value(&self.initial), &after);
+            writeln!(text, "cost       {change}")?;
+            writeln!(
+                text,
+                "time       {}; {}",
+                self.headline(),
+                self.time_meaning()
+            )?;
+        } else {
+            if let Some([before, after]) = self.times() {
+                writeln!(
+                    text,
+                    "time       {before} → {after}; {}",
+                    self.time_meaning()
+                )?;
+            }
+            writeln!(text, "cost       {}", self.headline())?;
+        }
         for shortage in self.shortages() {
             writeln!(text, "\nDoes not fit: {}", OneLine(shortage))?;
         }
         Ok(())
     }
 
-    fn width(&self) -> usize {
+    pub(super) fn width(&self) -> usize {
         let longest = self
             .problem
             .services()
@@ -184,7 +212,7 @@ impl PlacementReport<'_> {
         writeln!(text, "\nWhy the other services are not moved:")?;
         let width = self.width();
         for service in self.stays() {
-            let why = self.describe_reason(&reason(&evaluator, service));
+            let why = self.why(&evaluator, service);
             writeln!(
                 text,
                 "  {:width$}  {:<8} {}",
@@ -210,36 +238,53 @@ impl PlacementReport<'_> {
             .map(|(service, _)| service)
     }
 
-    fn describe_reason(&self, reason: &Reason) -> String {
+    fn why(&self, evaluator: &Evaluator<'_>, service: usize) -> String {
+        match Predictor::new(self.problem).filter(|_| self.decision.is_by_time) {
+            Some(mut predictor) => self.describe_reason(
+                &reason_by_time(evaluator, &mut predictor, service),
+                |time| format!("{:.1} ms", time.as_millis_f64()),
+                "but that is less than 1 %, or --max-moves rules out the move",
+            ),
+            None => self.describe_reason(
+                &reason(evaluator, service),
+                ToString::to_string,
+                "but --max-moves or --move-price rules out the move",
+            ),
+        }
+    }
+
+    fn describe_reason<C>(
+        &self,
+        reason: &Reason<C>,
+        show: impl Fn(&C) -> String,
+        not_worth: &str,
+    ) -> String {
         let (node, gain, but) = match reason {
             Reason::Pinned => return "pinned: not allowed on any other node".to_owned(),
             Reason::Silent => return "no traffic: moving it would save nothing".to_owned(),
             Reason::Best(node, lost) => {
-                let node = self.node(*node);
+                let (node, lost) = (self.node(*node), show(lost));
                 return format!("already on the best node: {node} would cost {lost} more");
             }
             Reason::NoRoom(node, gain, resource, amount) => {
                 let lack = self.amount(*resource, *amount);
                 (node, gain, format!("but that node is short of {lack}"))
             }
-            Reason::NotWorth(node, gain) => {
-                let but = "but --max-moves or --move-price rules out the move";
-                (node, gain, but.to_owned())
-            }
+            Reason::NotWorth(node, gain) => (node, gain, not_worth.to_owned()),
             Reason::Unseen(node, gain) => (
                 node,
                 gain,
                 "but the policy did not find this move".to_owned(),
             ),
         };
-        format!("would save {gain} on {}, {but}", self.node(*node))
+        format!("would save {} on {}, {but}", show(gain), self.node(*node))
     }
 
     /// Describes each resource shortage. The list is empty if all services fit.
     fn shortages(&self) -> Vec<String> {
         let over = overloads(self.problem, &self.decision.placed.placement);
         if over.is_empty() {
-            return Vec::new();
+            return Vec::from_iter(self.overload());
         }
         shortages(self.problem)
             .into_iter()
@@ -292,10 +337,21 @@ impl PlacementReport<'_> {
             "begin": self.initial_description(), "before": valuation_json(&self.value(&self.initial)), "after": valuation_json(&evaluator.valuation()),
             "placement": placement, "moves": moves, "does_not_fit": self.shortages(),
         });
+        if let Some(times) = self.times() {
+            document["objective"] = if self.decision.is_by_time {
+                "time"
+            } else {
+                "traffic"
+            }
+            .into();
+            for (side, time) in ["before", "after"].into_iter().zip(times) {
+                document[side]["response_ms"] = time.mean().map(Span::as_millis_f64).into();
+            }
+        }
         if explained {
             let stays = self.stays().map(|service| {
                 let node = self.node(evaluator.node(service));
-                let why = self.describe_reason(&reason(&evaluator, service));
+                let why = self.why(&evaluator, service);
                 json!({"service": self.service(service), "node": node, "why": why})
             });
             document["stays"] = stays.collect();

@@ -22,6 +22,8 @@ pub(super) struct PlacementDecision {
     pub(super) name: String,
     pub(super) parameters: Value,
     pub(super) placed: Placed,
+    /// True if the policy has minimised the response time, and not the cost.
+    pub(super) is_by_time: bool,
     pub(super) took: Duration,
 }
 
@@ -54,13 +56,15 @@ fn by_policy(
     let limit = args
         .within
         .map(|within| start + Duration::from_nanos(within.as_nanos()));
-    let placed = longhaul_policies::placement::build(policy, setting).place(problem, &|| {
+    let mut placer = longhaul_policies::placement::build(policy, setting);
+    let result = placer.place(problem, &|| {
         limit.is_some_and(|limit| Instant::now() >= limit)
     });
     Ok(PlacementDecision {
         name: policy.name.to_owned(),
         parameters: json!(parameters),
-        placed,
+        placed: result,
+        is_by_time: placer.minimises_time(problem),
         took: start.elapsed(),
     })
 }
@@ -89,6 +93,7 @@ fn by_program(
         name: command.join(" "),
         parameters,
         placed,
+        is_by_time: false,
         took,
     })
 }

@@ -74,7 +74,13 @@ impl TrialOrder {
         let problem = match self {
             Self::Listed => Cow::Borrowed(listed),
             Self::Drawn(_) | Self::DrawnServices(_) => {
-                Cow::Owned(Problem::new(renumber(listed.draft(), &positions, &nodes))?)
+                let problem = Problem::new(renumber(listed.draft(), &positions, &nodes))?;
+                Cow::Owned(match listed.workload().cloned() {
+                    Some(workload) => {
+                        problem.with_workload(workload.renumbered(&positions, &inverse(&nodes)))
+                    }
+                    None => problem,
+                })
             }
         };
         Ok(OrderedProblem {

@@ -151,6 +151,13 @@ pub struct NodeCapacity {
     pub used: (u64, u64),
 }
 
+impl NodeCapacity {
+    /// Returns the millicores that the services share, at least one.
+    pub(crate) fn free_cpu(self) -> u64 {
+        self.cpu.saturating_sub(self.used.0).max(1)
+    }
+}
+
 impl fmt::Display for NodeCapacity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} millicores and {} MiB", self.cpu, self.memory)?;

@@ -24,7 +24,7 @@ pub type CallTimes = BTreeMap<(usize, usize), CallTime>;
 
 /// The log-normal time that a call takes beyond its own calls.
 ///
-/// A measured time already includes queueing, so it occupies no core.
+/// A measured time may be spent waiting, so it occupies no core unless the user gives that share.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct CallTime {
     pub mean: Span,

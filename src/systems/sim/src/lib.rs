@@ -4,6 +4,7 @@
 //! - [`RandomStreams`]: an independent random stream per component, so that an extra draw in one
 //!   does not affect the others.
 //! - [`FifoServer`], [`ProcessorSharingServer`]: server models.
+//! - [`SharedCpu`]: the cores of a node, which several servers share.
 //! - [`SimulatedNetwork`]: packet delays from a matrix, with jitter and loss from
 //!   [`JitterAndLoss`].
 //! - [`PathRates`]: the time that messages take on paths with a rate limit.
@@ -27,6 +28,7 @@ mod jitter_and_loss;
 mod network;
 mod path_rates;
 mod processor_sharing;
+mod shared_cpu;
 
 pub use event_queue::EventQueue;
 pub use fifo_server::FifoServer;
@@ -35,3 +37,4 @@ pub use longhaul_core::random::{RandomStreams, unit_interval};
 pub use network::{SendOutcome, SimulatedNetwork};
 pub use path_rates::PathRates;
 pub use processor_sharing::ProcessorSharingServer;
+pub use shared_cpu::{CpuProgress, SharedCpu};

@@ -14,7 +14,7 @@ use super::plan_schema::{
     ApplicationDocument, EventDocument, LoadDocument, PlanSections, ReschedulingDocument,
     TriggerDocument,
 };
-use super::service_layout::{ServiceLayout, service};
+use super::service_layout::{ServiceLayout, cpu_share, service};
 use super::{
     InitialPlacement, Load, LoadTest, RequestSource, ReschedulingScenario, TimelineEvent,
     TrafficUnit, TriggerSettings,
@@ -66,10 +66,17 @@ pub(super) fn rescheduling(input: &ScenarioInput) -> Result<ReschedulingScenario
             }
         })
     })?;
-    built.layout = ServiceLayout::read(document, &built.application, input)?;
+    built.layout = ServiceLayout::read(document, &built, input)?;
     if let Some(test) = &document.load_test {
         built.load_test = LoadTest::read(test, document.load.value.arrivals.as_ref(), &built)?;
     }
+    let load = &document.load.value;
+    let varies_load = !load.stages.is_empty()
+        || document.load_test.is_some()
+        || ["rate", "stages", "trace"]
+            .iter()
+            .any(|field| input.sweeps(&format!("rescheduling.load.{field}")));
+    built.ignores_load = varies_load && !built.call_times.is_empty() && !built.computes();
     Ok(built)
 }
 
@@ -186,7 +193,7 @@ fn processing_time(
 /// Builds the scenario without its events.
 fn without_events(
     document: &ReschedulingDocument,
-    application: Application,
+    mut application: Application,
     input: &ScenarioInput,
 ) -> Result<ReschedulingScenario, PlanBuildError> {
     let (duration, warm_up) = times(&document.duration, document.warm_up.as_ref())?;
@@ -204,6 +211,11 @@ fn without_events(
     for service in &application.pinned {
         if !pinned.contains(service) {
             pinned.push(*service);
+        }
+    }
+    if let Some(cpu) = document.service.as_ref().and_then(|speed| speed.cpu) {
+        for service in &mut application.graph.services {
+            service.cpu = cpu.into();
         }
     }
     // The time of a call includes its way within a node.
@@ -238,6 +250,9 @@ fn without_events(
             .start_time
             .map_or(Span::from_secs(2), |text| text.0),
         trigger: watch(&document.trigger, document.traffic.as_ref())?,
+        cpu_share: cpu_share(document.cpu_share.as_ref(), &application.times)?.unwrap_or_default(),
+        ignores_load: false,
+        weights: application.weights,
         application: application.graph,
         call_times: application.times,
         text: String::new(),

@@ -110,6 +110,7 @@ impl Scenario for ReschedulingScenario {
                     .map(str::to_owned),
             ),
             is_estimate: self.is_estimate,
+            ignores_load: self.ignores_load,
             changes: self.path_changes().collect(),
         };
         ReportParameters::new(NAME, parameters)
@@ -157,4 +158,7 @@ pub(super) struct ReschedulingReportParameters {
     /// True if the application's round trips are not measured.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_estimate: bool,
+    /// True if the plan varies the load, although no call computes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) ignores_load: bool,
 }

@@ -16,11 +16,13 @@ use longhaul_report::plot::{
 };
 use longhaul_report::statistics::TrialValues;
 
-const CAVEAT: &str = "In simulation, each service has its own cores, so only node capacity \
-    prevents placing all services on one node. A call costs only the network delay, its transfer time \
-    on a path with a rate, and the processing time of the services.";
+const CAVEAT: &str = "In simulation, a call costs only the network delay, its transfer time on a \
+    path with a rate, and the times of the services, which share the CPU of their node.";
 
 const ESTIMATE: &str = "this is an estimate; calibrate it with `longhaul import --delayed`";
+const WITHOUT_CPU: &str = "the calls take no CPU, so the load cannot slow them; set `cpuShare`";
+const ESTIMATE_WITHOUT_CPU: &str = "the calls take no CPU, so the load cannot slow them; set \
+    `cpuShare`, and calibrate this estimate with `longhaul import --delayed`";
 
 impl KindReportSections for ReschedulingReportParameters {
     fn headlines(&self) -> Vec<&str> {
@@ -64,7 +66,12 @@ impl KindReportSections for ReschedulingReportParameters {
     }
 
     fn reservation(&self) -> Option<&'static str> {
-        self.is_estimate.then_some(ESTIMATE)
+        match (self.is_estimate, self.ignores_load) {
+            (true, true) => Some(ESTIMATE_WITHOUT_CPU),
+            (true, false) => Some(ESTIMATE),
+            (false, true) => Some(WITHOUT_CPU),
+            (false, false) => None,
+        }
     }
 
     fn by_request(&self) -> Option<PerRequestMetrics<'_>> {

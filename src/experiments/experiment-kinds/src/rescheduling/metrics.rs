@@ -454,14 +454,14 @@ impl HistoryEntry {
         let (event, moved, why) = match &self.what {
             HistoryEvent::Delays => ("delays", None, String::new()),
             HistoryEvent::Links(text) => ("links", None, text.clone()),
-            HistoryEvent::Placed(reason, (before, after), moves, _) => {
+            HistoryEvent::Placed(reason, gain, moves, _) => {
                 let reason = match reason {
                     Reason::Slow(mean) => {
                         format!("mean response time {:.1} ms", mean.as_millis_f64())
                     }
                     Reason::Failing(share) => format!("{:.1} % of requests failed", share * 100.0),
                 };
-                let why = format!("{reason}; cost goes from {before} to {after}; {moves} to move");
+                let why = format!("{reason}; {gain}; {moves} to move");
                 ("placed", None, why)
             }
             HistoryEvent::Moved(moved) => ("moved", Some(moved), String::new()),

@@ -13,6 +13,7 @@ mod lab;
 mod load_test;
 mod metrics;
 mod migration;
+mod observed_workload;
 mod placement_table;
 mod plan_schema;
 mod replica_traffic;
@@ -31,7 +32,7 @@ pub(crate) use service_layout::ServiceLayout;
 pub(crate) use crate::node_capacities::NodeCapacities;
 use crate::shared_plan_fields::ReplacementMatrix;
 use longhaul_application::{CallTimes, ServiceGraph};
-use longhaul_core::units::{Delay, Moment, Rtt, Span};
+use longhaul_core::units::{Delay, Moment, Probability, Rtt, Span};
 use longhaul_dataplane::workload::load::RequestTrace;
 use longhaul_dataplane::workload::{RateProfile, ServiceTime};
 use longhaul_experiment::link_change_event::{EventPathEffect, LinkChangeEvent, PlanEvent};
@@ -70,8 +71,13 @@ pub struct ReschedulingScenario {
     /// True if the cluster's controller decides. Its trigger ignores timeouts, and its policies do
     /// not see the clients.
     pub(crate) is_in_cluster: bool,
-    /// Times that calls take after their processing, without a core.
+    /// Times that calls take besides their processing, and the share of them that needs a core.
     pub(crate) call_times: CallTimes,
+    pub(crate) cpu_share: Probability,
+    /// True if the plan varies the load, although no call computes.
+    pub(crate) ignores_load: bool,
+    /// The application's own weight of each kind of request.
+    pub(crate) weights: Vec<u32>,
     /// True if the application's round trips are not measured.
     pub(crate) is_estimate: bool,
 }
@@ -185,6 +191,8 @@ pub enum TrafficUnit {
 
 #[cfg(test)]
 mod client_tests;
+#[cfg(test)]
+mod cpu_tests;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]

@@ -72,6 +72,8 @@ pub(super) struct ReschedulingDocument {
     pub(super) load_test: Option<Located<LoadTestDocument>>,
     /// Speed of all services. Optional if every call of the application has a `time`.
     pub(super) service: Option<ServiceDocument>,
+    /// Share of the times of the application's calls that is computing. Default: 0%.
+    pub(super) cpu_share: Option<Located<FromStrValue<Probability>>>,
     /// Time until a client gives up on a request.
     pub(super) timeout: Option<FromStrValue<Span>>,
     /// Round-trip time within a node.
@@ -88,7 +90,7 @@ pub(super) struct ReschedulingDocument {
 /// The settings of one service.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct ServiceSettingsDocument {
     /// Number of instances.
     pub(super) replicas: Option<Located<usize>>,
@@ -96,6 +98,8 @@ pub(super) struct ServiceSettingsDocument {
     pub(super) time: Option<Located<ServiceTimeDocument>>,
     /// Cores of each instance.
     pub(super) cores: Option<Located<u32>>,
+    /// Share of the times of its calls that is computing.
+    pub(super) cpu_share: Option<Located<FromStrValue<Probability>>>,
     /// Nodes on which the replicas start.
     pub(super) start: Option<Located<OneOrMoreNames>>,
     /// Nodes on which the service may run.
@@ -271,6 +275,8 @@ pub(super) struct ServiceDocument {
     pub(super) time: Located<ServiceTimeDocument>,
     /// Cores of each instance. Default: 1.
     pub(super) cores: Option<Located<u32>>,
+    /// Millicores that each instance requests. Default: those in the application.
+    pub(super) cpu: Option<u32>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -287,7 +293,7 @@ pub(super) struct TriggerDocument {
     pub(super) window: Located<FromStrValue<Span>>,
     /// Minimum time before the policy runs again.
     pub(super) cool_down: Located<FromStrValue<Span>>,
-    /// Share of the cost that a new placement must save.
+    /// Share of the cost, or of the response time that `search` predicts, that a new placement must save.
     pub(super) least_gain: Option<FromStrValue<Probability>>,
 }
 

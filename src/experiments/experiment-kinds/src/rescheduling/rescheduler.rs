@@ -5,14 +5,16 @@ use std::collections::{BTreeMap, VecDeque};
 
 use longhaul_application::{CallTraffic, GraphService, HTTP_HEADER_BYTES, KILOBYTE};
 use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_core::units::{Delay, Moment};
+use longhaul_core::units::{Delay, Moment, Span};
 use longhaul_external_policies::placement_protocol::{QueryContext, ReschedulingTrigger};
 use longhaul_policies::placement::problem::{Draft, Service, ServiceIndex};
-use longhaul_policies::placement::trade::rescheduling_decision;
+use longhaul_policies::placement::response_time::Workload;
+use longhaul_policies::placement::trade::rescheduling_decision::{ReschedulingDecision, decide};
 use longhaul_policies::placement::trade::rescheduling_trigger::{Reason, Seen, Trigger};
 use longhaul_policies::placement::trade::stress::{Counters, StressGraph};
-use longhaul_policies::placement::{Cost, NO_DEADLINE, Placement, Placer, Problem, ProblemError};
+use longhaul_policies::placement::{NO_DEADLINE, Placement, Placer, Problem, ProblemError};
 
+use super::observed_workload::WindowCounts;
 use super::replica_traffic::ReplicaTraffic;
 use super::service_layout::{Replica, Routing};
 use super::{NodeCapacities, ReschedulingScenario, TrafficUnit, TriggerSettings};
@@ -92,10 +94,8 @@ pub(super) struct ServiceMove {
 pub(super) struct PlacementDecision {
     /// Services to move. Empty if the policy keeps the placement or the gain is too small.
     pub moves: Vec<ServiceMove>,
-    /// Traffic cost of the current placement.
-    pub before: Cost,
-    /// Traffic cost after the moves that the policy proposes.
-    pub after: Cost,
+    /// The change of the policy's objective, in words.
+    pub gain: String,
 }
 
 #[derive(Debug)]
@@ -175,20 +175,33 @@ impl Rescheduler {
             },
         };
         // Like bytes, calls are averaged per interval.
-        let intervals = (self.counters.len() as u64).saturating_sub(1).max(1);
-        let first = self.counters.front();
-        let last = self.counters.back();
-        let calls = last
-            .into_iter()
-            .flat_map(|last| &last.traffic)
-            .map(|(pair, flow)| {
-                let before = first.and_then(|first| first.traffic.get(pair));
-                let calls = flow.calls - before.map_or(0, |flow| flow.calls);
-                (*pair, (calls + intervals / 2) / intervals)
-            });
+        let intervals = self.intervals();
+        let calls = self.window_counts().calls.into_iter();
         QueryContext {
             at: now,
             why: Some(why),
+            calls: calls
+                .map(|(pair, calls)| (pair, (calls + intervals / 2) / intervals))
+                .collect(),
+        }
+    }
+
+    /// Returns the number of monitoring intervals in the sliding window.
+    fn intervals(&self) -> u64 {
+        (self.counters.len() as u64).saturating_sub(1).max(1)
+    }
+
+    pub(super) fn window_counts(&self) -> WindowCounts {
+        let first = self.counters.front();
+        let last = self.counters.back().into_iter();
+        let calls = last.flat_map(|last| &last.traffic).map(|(pair, flow)| {
+            let before = first.and_then(|first| first.traffic.get(pair));
+            (*pair, flow.calls - before.map_or(0, |flow| flow.calls))
+        });
+        let seen = self.seen();
+        WindowCounts {
+            length: Span::from_nanos(self.trigger_settings.every.as_nanos() * self.intervals()),
+            requests: seen.good + seen.failed,
             calls: calls.collect(),
         }
     }
@@ -240,31 +253,30 @@ impl Rescheduler {
         )
     }
 
-    /// Computes a placement from the traffic in the sliding window and the row-major matrix
-    /// `delays`.
+    /// Computes a placement from the traffic in the sliding window, the row-major matrix
+    /// `delays`, and the workload.
     pub(super) fn decide(
         &self,
         services_and_nodes: &ServicesAndNodes,
         running: &Placement,
-        delays: Vec<Delay>,
+        (delays, workload): (Vec<Delay>, Option<Workload>),
         placer: &mut dyn Placer,
     ) -> Result<PlacementDecision, ProblemError> {
         let replicas = self.replica_traffic(services_and_nodes, running, &delays);
-        let problem = Problem::new(Draft {
+        let mut problem = Problem::new(Draft {
             services: replicas.services(),
             edges: replicas.split_edges(self.traffic().edges()),
             delays,
             ..empty(services_and_nodes)
         })?;
+        if let Some(workload) = workload {
+            problem = problem.with_workload(workload);
+        }
         let ordered = services_and_nodes.policy_order.apply(&problem)?;
-        let rescheduling_decision::ReschedulingDecision {
-            placement: found,
-            before,
-            after,
-        } = rescheduling_decision::decide(&ordered.problem, placer, NO_DEADLINE);
-        let found = ordered.restore(&found);
+        let decision = decide(&ordered.problem, placer, NO_DEADLINE);
+        let found = ordered.restore(&decision.placement);
         let mut moves = Vec::new();
-        if self.trigger_settings.rule.least_gain <= 0.0 || self.trigger.is_worth(before, after) {
+        if decision.is_worth(self.trigger_settings.rule.least_gain) {
             for (service, from) in running.iter() {
                 let to = found.node(service);
                 if from != to {
@@ -274,9 +286,15 @@ impl Rescheduler {
         }
         Ok(PlacementDecision {
             moves,
-            before,
-            after,
+            gain: describe_gain(&decision),
         })
+    }
+}
+
+pub(super) fn describe_gain(decision: &ReschedulingDecision) -> String {
+    match decision.times {
+        Some([before, after]) => format!("predicted response time goes from {before} to {after}"),
+        None => format!("cost goes from {} to {}", decision.before, decision.after),
     }
 }
 
@@ -299,7 +317,6 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::node_capacities::NodeCapacity;
-    use longhaul_core::units::Span;
     use longhaul_policies::parameters::{Given, Parameters};
     use longhaul_policies::placement::trade::rescheduling_trigger::Rule;
     use longhaul_policies::placement::{Setting, build, find};
@@ -405,8 +422,12 @@ mod tests {
                 policy_order: TrialOrder::Listed,
             };
             let delays = [0, 8, 8, 0].map(Delay::from_millis).to_vec();
-            let found =
-                rescheduler.decide(&services_and_nodes, &running, delays, &mut *placer(policy));
+            let found = rescheduler.decide(
+                &services_and_nodes,
+                &running,
+                (delays, None),
+                &mut *placer(policy),
+            );
             found.unwrap()
         };
         let found = decide(&[0], 0.1, "search");
@@ -418,10 +439,7 @@ mod tests {
                 to: 0
             }]
         );
-        assert!(
-            found.before.as_kb_ms() > 0.0 && found.after.as_kb_ms() <= 0.0,
-            "{found:?}"
-        );
+        assert_eq!(found.gain, "cost goes from 3200 KB·ms to 0 KB·ms");
         assert_eq!(decide(&[0, 1], 0.0, "search").moves, []);
         assert_eq!(decide(&[], 0.0, "stay").moves, []);
         assert_eq!(

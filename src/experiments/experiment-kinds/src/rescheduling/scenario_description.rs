@@ -14,7 +14,8 @@ impl ReschedulingScenario {
         description.add("application", format!("{}: {services} services", self.file));
         description.add("requests", self.describe_requests());
         if !self.call_times.is_empty() {
-            description.add("time per call", "from the application, without a core");
+            let time = format!("from the application, {} of it on a core", self.cpu_share);
+            description.add("time per call", time);
         }
         if self.call_times.is_empty() || self.time.mean() > Span::ZERO {
             description.add("processing time per service", describe_time(self.time));

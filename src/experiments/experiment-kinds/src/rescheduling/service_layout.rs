@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use longhaul_application::ServiceGraph;
+use longhaul_application::{CallTimes, ServiceGraph};
 use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_core::yaml::{Located, YamlLocation};
+use longhaul_core::units::{Probability, Span};
+use longhaul_core::yaml::{FromStrValue, Located, YamlLocation};
 use longhaul_dataplane::workload::ServiceTime;
 use longhaul_policies::placement::problem::ServiceIndex;
 
@@ -47,6 +48,7 @@ struct ServiceSettings {
     extra_replicas: usize,
     time: Option<ServiceTime>,
     cores: Option<usize>,
+    cpu_share: Option<Probability>,
     /// Initial nodes, assigned to the replicas round-robin.
     start: Vec<NodeName>,
     /// The nodes that the service may run on; empty means all nodes.
@@ -121,6 +123,19 @@ fn clients(
         .collect())
 }
 
+/// Reads a `cpuShare`, which needs calls with `times`.
+pub(super) fn cpu_share(
+    given: Option<&Located<FromStrValue<Probability>>>,
+    times: &CallTimes,
+) -> Result<Option<Probability>, LocatedPlanError> {
+    if let Some(share) = given.filter(|_| times.is_empty()) {
+        let message = "`cpuShare` needs calls with a `time`, but the application has none; remove \
+                       it, as a service's `time` is all computing";
+        return Err((share.spot, PlanErrorKind::Form(message.to_owned())));
+    }
+    Ok(given.map(|share| share.value.0))
+}
+
 fn position(nodes: &[NodeName], name: &NodeName) -> Option<NodeIndex> {
     nodes.iter().position(|node| node == name)
 }
@@ -128,6 +143,7 @@ fn position(nodes: &[NodeName], name: &NodeName) -> Option<NodeIndex> {
 impl ServiceSettings {
     fn read(
         document: &ServiceSettingsDocument,
+        times: &CallTimes,
         input: &ScenarioInput,
     ) -> Result<Self, LocatedPlanError> {
         let replicas = match &document.replicas {
@@ -150,6 +166,7 @@ impl ServiceSettings {
                 .as_ref()
                 .map(|at| cores(Some(at)))
                 .transpose()?,
+            cpu_share: cpu_share(document.cpu_share.as_ref(), times)?,
             start: Vec::new(),
             nodes: document
                 .nodes
@@ -201,14 +218,31 @@ impl ReschedulingScenario {
             .and_then(|settings| settings.cores)
             .unwrap_or(self.cores)
     }
+
+    pub(super) fn cpu_share(&self, service: ServiceIndex) -> Probability {
+        self.layout
+            .services
+            .get(&service)
+            .and_then(|settings| settings.cpu_share)
+            .unwrap_or(self.cpu_share)
+    }
+
+    /// Returns `true` if any service takes processor time.
+    pub(super) fn computes(&self) -> bool {
+        (0..self.application.services.len()).any(|service| {
+            self.service_time(service).mean() > Span::ZERO
+                || self.cpu_share(service) != Probability::ZERO
+        })
+    }
 }
 
 impl ServiceLayout {
     pub(super) fn read(
         document: &ReschedulingDocument,
-        graph: &ServiceGraph,
+        plan: &ReschedulingScenario,
         input: &ScenarioInput,
     ) -> Result<Self, LocatedPlanError> {
+        let graph = &plan.application;
         let mut layout = Self {
             services: BTreeMap::new(),
             clients: (document.clients.as_ref()).map_or(Ok(Vec::new()), |at| clients(at, input))?,
@@ -216,9 +250,10 @@ impl ServiceLayout {
         };
         for (name, settings) in &document.services.0 {
             let index = service(&name.value, name.spot, graph)?;
-            layout
-                .services
-                .insert(index, ServiceSettings::read(settings, input)?);
+            layout.services.insert(
+                index,
+                ServiceSettings::read(settings, &plan.call_times, input)?,
+            );
         }
         for (name, start) in &document.pinned.0 {
             if let Some(start) = start {
@@ -303,6 +338,11 @@ impl ServiceLayout {
                     .map(|time| format!("takes {}", describe_time(time))),
             );
             parts.extend(settings.cores.map(|cores| format!("{cores} cores")));
+            parts.extend(
+                settings
+                    .cpu_share
+                    .map(|share| format!("computes for {share} of its calls' times")),
+            );
             for (what, names) in [
                 ("starts on", &settings.start),
                 ("runs only on", &settings.nodes),

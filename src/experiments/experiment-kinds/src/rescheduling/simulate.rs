@@ -3,6 +3,7 @@
 mod event;
 mod load_test_clients;
 mod network;
+mod node;
 mod routing;
 mod running_application;
 mod slab;
@@ -21,6 +22,7 @@ use longhaul_sim::{
 use self::event::{PacketDirection, SimulationEvent};
 use self::load_test_clients::LoadTestClients;
 use self::network::{LossyPaths, network};
+use self::node::SimulatedNode;
 use self::slab::Slab;
 use super::ReschedulingScenario;
 use super::client_nodes::ClientNodes;
@@ -33,7 +35,7 @@ use super::request_generator::RequestGenerator;
 use super::rescheduler::LoadCounters;
 use super::service_times::ServiceTimeHistogram;
 use super::trial_driver::{PlacementDecider, RunningApplication, TrialDriver};
-use longhaul_application::{HTTP_HEADER_BYTES, RoundTrips};
+use longhaul_application::{HTTP_HEADER_BYTES, RoundTrips, split_call_time};
 use longhaul_dataplane::workload::ServiceTime;
 use longhaul_experiment::kind_traits::{SimulationResult, Trial, TrialClock, TrialError};
 
@@ -42,7 +44,7 @@ use longhaul_experiment::kind_traits::{SimulationResult, Trial, TrialClock, Tria
 struct SimulatedInstance {
     service: usize,
     node: NodeIndex,
-    cores: FifoServer,
+    threads: FifoServer,
     is_open: bool,
     /// Number of calls in flight.
     in_flight: usize,
@@ -74,6 +76,8 @@ struct ClientRequest {
     /// Time of each call on a core, and afterwards without one. Both are drawn in advance, so that
     /// a request costs the same wherever the services run.
     works: Vec<(Span, Span)>,
+    /// True until the request is counted as answered or as failed.
+    is_awaited: bool,
 }
 
 /// Simulates a trial in which the given policy or program places the services.
@@ -130,6 +134,7 @@ struct SimulatedApplication<'a> {
     network: SimulatedNetwork,
     rates: PathRates,
     loss: LossyPaths,
+    nodes: Vec<SimulatedNode>,
     instances: Vec<SimulatedInstance>,
     clients: ClientNodes,
     shows_clients: bool,
@@ -165,6 +170,11 @@ impl<'a> SimulatedApplication<'a> {
             network,
             rates,
             loss,
+            nodes: Vec::from_iter(
+                nodes
+                    .iter()
+                    .map(|name| SimulatedNode::new(plan.capacities.get(name).free_cpu())),
+            ),
             instances: Vec::new(),
             clients: ClientNodes::new(plan, trial, placement),
             shows_clients: plan.shows_clients(),
@@ -202,13 +212,8 @@ impl<'a> SimulatedApplication<'a> {
     fn step(&mut self, now: Moment, event: SimulationEvent) -> Option<InstanceEvent> {
         match event {
             SimulationEvent::Send(kind) => self.send(now, kind),
-            SimulationEvent::Arrive(call) => {
-                self.calls.all[call].arrived = now;
-                let arrived = self.calls.all[call];
-                let (work, wait) = self.requests.all[arrived.request].works[arrived.index];
-                let done = self.instances[arrived.instance].cores.take(now, work);
-                self.queue.at(done + wait, SimulationEvent::Worked(call));
-            }
+            SimulationEvent::Arrive(call) => self.arrive(now, call),
+            SimulationEvent::Computed(node) => self.end_computing(now, node),
             SimulationEvent::Again(call, direction, losses) => {
                 self.transmit(now, call, direction, losses);
             }
@@ -227,6 +232,37 @@ impl<'a> SimulatedApplication<'a> {
         None
     }
 
+    /// Returns the time that a call computes, and the time that it then waits.
+    fn work(&self, call: usize) -> (Span, Span) {
+        let call = &self.calls.all[call];
+        self.requests.all[call.request].works[call.index]
+    }
+
+    fn arrive(&mut self, now: Moment, call: usize) {
+        self.calls.all[call].arrived = now;
+        let (work, _) = self.work(call);
+        let instance = &mut self.instances[self.calls.all[call].instance];
+        let node = instance.node;
+        self.nodes[node].take(now, &mut instance.threads, call, work);
+        self.set_alarm(node);
+    }
+
+    fn end_computing(&mut self, now: Moment, node: NodeIndex) {
+        while let Some(call) = self.nodes[node].pop_ended(now) {
+            match self.work(call) {
+                (_, Span::ZERO) => self.proceed(now, call),
+                (_, wait) => self.queue.at(now + wait, SimulationEvent::Worked(call)),
+            }
+        }
+        self.set_alarm(node);
+    }
+
+    fn set_alarm(&mut self, node: NodeIndex) {
+        if let Some(at) = self.nodes[node].new_alarm() {
+            self.queue.at(at, SimulationEvent::Computed(node));
+        }
+    }
+
     fn schedule_send(&mut self) {
         if let Some((at, kind)) = self.sends.next() {
             self.queue.at(at, SimulationEvent::Send(kind));
@@ -241,16 +277,16 @@ impl<'a> SimulatedApplication<'a> {
         let works = calls.map(|(index, call)| {
             let work = plan.service_time(call.to).draw(rng);
             let time = plan.call_times.get(&(kind, index));
-            (
-                work,
-                time.map_or(Span::ZERO, |time| ServiceTime::from(*time).draw(rng)),
-            )
+            let time = time.map_or(Span::ZERO, |time| ServiceTime::from(*time).draw(rng));
+            let (computing, wait) = split_call_time(time, plan.cpu_share(call.to));
+            (work + computing, wait)
         });
         let request = ClientRequest {
             kind,
             sent: now,
             node: self.clients.draw(kind),
             works: works.collect(),
+            is_awaited: true,
         };
 
         let node = request.node;
@@ -393,6 +429,16 @@ impl<'a> SimulatedApplication<'a> {
         flow.response += u64::from(sent.response_bytes);
     }
 
+    /// Counts the requests whose clients have given up, although the services still work on them.
+    fn count_timeouts(&mut self) {
+        for request in &mut self.requests.all {
+            if request.is_awaited && self.now.since(request.sent) > self.plan.timeout {
+                request.is_awaited = false;
+                self.counters.seen.failed += 1;
+            }
+        }
+    }
+
     fn end(&mut self, now: Moment, request: usize) {
         let ClientRequest {
             kind, sent, node, ..
@@ -400,10 +446,11 @@ impl<'a> SimulatedApplication<'a> {
         self.requests.free.push(request);
         let took = now.since(sent);
         let seen = &mut self.counters.seen;
+        let was_awaited = std::mem::take(&mut self.requests.all[request].is_awaited);
         if took <= self.plan.timeout {
             seen.good += 1;
             seen.time = seen.time + took;
-        } else {
+        } else if was_awaited {
             seen.failed += 1;
         }
         let finished = FinishedRequest {

@@ -61,7 +61,7 @@ fn inline_requests_keep_their_order() {
     }
 }
 
-fn load(text: &str) -> Result<Plan, PlanError> {
+pub(super) fn load(text: &str) -> Result<Plan, PlanError> {
     Plan::load(
         Path::new("plan.yaml"),
         |path: &Path| -> Result<Vec<u8>, ReadError> {
@@ -86,7 +86,7 @@ fn load(text: &str) -> Result<Plan, PlanError> {
 }
 
 /// Returns the outcomes of all trials.
-fn run(plan: &Plan) -> Vec<TrialOutcome> {
+pub(super) fn run(plan: &Plan) -> Vec<TrialOutcome> {
     plan.trials()
         .map(|trial| {
             let scenario = &trial.point.scenario;

@@ -8,7 +8,7 @@ use longhaul_external_policies::placement_protocol::ProgramPlacer;
 use longhaul_external_policies::{PolicyConnection, ReplyError};
 use longhaul_matrix::DelayMatrix;
 use longhaul_policies::placement::trade::rescheduling_trigger::Reason;
-use longhaul_policies::placement::{Cost, Placement, Placer, Policy, ProblemError, Setting, build};
+use longhaul_policies::placement::{Placement, Placer, Policy, ProblemError, Setting, build};
 
 use super::migration::{
     InstanceCommand, InstanceEvent, Migration, MigrationProgress, ServiceInstanceId,
@@ -69,9 +69,9 @@ pub(super) enum HistoryEvent {
     Delays,
     /// Individual links changed. Holds a description of the change.
     Links(String),
-    /// A new placement was computed. Holds the reason, the cost before and after, the number of
+    /// A new placement was computed. Holds the reason, a description of its gain, the number of
     /// moves, and the computing time.
-    Placed(Reason, (Cost, Cost), usize, Span),
+    Placed(Reason, String, usize, Span),
     /// A service has moved.
     Moved(ServiceMove),
     /// An attempted move was not completed. Holds the move and the reason.
@@ -274,16 +274,24 @@ impl<'a, 'p> TrialDriver<'a, 'p> {
                 &mut **placer
             }
         };
-        let found =
-            self.rescheduler
-                .decide(&self.services_and_nodes, &self.placement, delays, placer)?;
+        // A lab's proxies count each further round trip as a call.
+        let workload = self.plan.observed_workload(
+            &self.services_and_nodes.replicas,
+            &self.rescheduler.window_counts(),
+            !running.is_virtual(),
+        );
+        let found = self.rescheduler.decide(
+            &self.services_and_nodes,
+            &self.placement,
+            (delays, Some(workload)),
+            placer,
+        )?;
         let effective = match &mut self.decider {
             PlacementDecider::Policy(_) => Span::ZERO,
             PlacementDecider::Program(placer) => placer.check()?,
         };
         let took = (self.clock)().elapsed.saturating_sub(begun.elapsed);
-        let what =
-            HistoryEvent::Placed(reason, (found.before, found.after), found.moves.len(), took);
+        let what = HistoryEvent::Placed(reason, found.gain, found.moves.len(), took);
         self.history.push(HistoryEntry { at: now, what });
         // In real time, the decision time has already elapsed.
         if effective > Span::ZERO && running.is_virtual() {

@@ -68,6 +68,14 @@ impl ScenarioInput<'_> {
         }
     }
 
+    /// Returns `true` if the sweep varies the field at the dot-separated `path`, or a field around it.
+    pub fn sweeps(&self, path: &str) -> bool {
+        self.document.sweep.iter().any(|axis| {
+            let rest = path.strip_prefix(axis.vary.value.as_str());
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+        })
+    }
+
     /// Names the events at this time in the report.
     pub fn label_event(&self, at: Moment, label: String) {
         self.event_labels.borrow_mut().push((at, label));

@@ -218,6 +218,11 @@ const CORRECTIONS: &[Correction] = &[
             plan.has_value("testbed", "hosts") || plan.has_value("testbed", "kubernetes")
         },
     },
+    Correction {
+        rules: Rules(9),
+        error: "services did not share their node's CPU, and `search` minimised only traffic",
+        affects: plans::reschedules,
+    },
 ];
 
 /// The errors that affect a stored run. It is displayed as a list of them.

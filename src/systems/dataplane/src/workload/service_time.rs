@@ -9,6 +9,7 @@ use serde::Serialize;
 use longhaul_application::CallTime;
 use longhaul_core::sanitize::excerpt;
 use longhaul_core::units::{Span, UnitError};
+use longhaul_policies::placement::response_time::RandomTime;
 use longhaul_sim::unit_interval;
 
 /// Maximum mean service time that is accepted.
@@ -86,6 +87,16 @@ impl fmt::Display for ServiceTime {
 impl From<CallTime> for ServiceTime {
     fn from(CallTime { mean, cv }: CallTime) -> Self {
         Self::LogNormal { mean, cv }
+    }
+}
+
+impl From<ServiceTime> for RandomTime {
+    fn from(time: ServiceTime) -> Self {
+        match time {
+            ServiceTime::Fixed(mean) => Self::new(mean, 0.0),
+            ServiceTime::LogNormal { mean, cv } => Self::new(mean, cv),
+            ServiceTime::Exponential(mean) => Self::new(mean, 1.0),
+        }
     }
 }
 

@@ -2,8 +2,10 @@
 //! resources are insufficient.
 
 use longhaul_core::topology::NodeIndex;
+use longhaul_core::units::Span;
 
 use super::problem::{Problem, ServiceIndex};
+use super::response_time::{LEAST_GAIN, Predictor};
 use super::{Cost, Evaluator, Loads, Overload, Placement};
 
 /// One of the moves that lead from the current placement to a new one. [`moves`] orders them
@@ -54,29 +56,28 @@ pub fn moves(problem: &Problem, placement: &Placement) -> Vec<Move> {
     moves
 }
 
-/// The reason why a service is on its node.
+/// The reason why a service is on its node. `C` is the quantity that the policy minimises.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Reason {
+pub enum Reason<C = Cost> {
     /// The service is not allowed on any other node.
     Pinned,
     /// The service has no traffic, so no node is better.
     Silent,
     /// Every other node costs at least as much. Holds the next best node and its extra cost.
-    Best(NodeIndex, Cost),
+    Best(NodeIndex, C),
     /// A cheaper node lacks capacity. Holds the node, the saving, the resource and the missing
     /// amount.
-    NoRoom(NodeIndex, Cost, usize, u64),
+    NoRoom(NodeIndex, C, usize, u64),
     /// A cheaper node exists, but the move would exceed the move limit or save less than its price.
     /// Holds the node and the saving.
-    NotWorth(NodeIndex, Cost),
+    NotWorth(NodeIndex, C),
     /// A cheaper node exists, but the policy missed it. Holds the node and the saving.
-    Unseen(NodeIndex, Cost),
+    Unseen(NodeIndex, C),
 }
 
 /// Returns the reason why `service` is on its node.
 pub fn reason(evaluator: &Evaluator<'_>, service: ServiceIndex) -> Reason {
     let problem = evaluator.problem();
-    let home = evaluator.node(service);
     if problem.links(service).is_empty() {
         return if problem.pinned(service).is_some() {
             Reason::Pinned
@@ -86,6 +87,40 @@ pub fn reason(evaluator: &Evaluator<'_>, service: ServiceIndex) -> Reason {
     }
     let mut row = Vec::new();
     evaluator.traffic_row(service, None, &mut row);
+    let is_better = |node| evaluator.rank_after(service, node).beats(evaluator.rank());
+    compare_nodes(evaluator, service, &row, is_better, Cost::from_kb_ms)
+}
+
+/// Like [`reason`], for a placement with the lowest predicted response time.
+pub fn reason_by_time(
+    evaluator: &Evaluator<'_>,
+    predictor: &mut Predictor<'_>,
+    service: ServiceIndex,
+) -> Reason<Span> {
+    let mut placement = evaluator.placement().clone();
+    let nodes = 0..evaluator.problem().hosts().len();
+    let row = Vec::from_iter(nodes.map(|node| {
+        placement.set(service, node);
+        predictor.predict(&placement).score()
+    }));
+    let is_better = |node: NodeIndex| {
+        row[node] < (1.0 - LEAST_GAIN) * row[evaluator.node(service)]
+            && evaluator.rank_after(service, node).violation <= evaluator.rank().violation
+    };
+    let span = |millis| Span::from_millis_f64(millis).unwrap_or_default();
+    compare_nodes(evaluator, service, &row, is_better, span)
+}
+
+/// Explains a service's node by `row`, which has its cost on each node.
+fn compare_nodes<C>(
+    evaluator: &Evaluator<'_>,
+    service: ServiceIndex,
+    row: &[f64],
+    is_better: impl Fn(NodeIndex) -> bool,
+    quantity: impl Fn(f64) -> C,
+) -> Reason<C> {
+    let problem = evaluator.problem();
+    let home = evaluator.node(service);
     let mut others: Vec<NodeIndex> = problem
         .allowed_nodes(service)
         .filter(|node| *node != home)
@@ -95,9 +130,9 @@ pub fn reason(evaluator: &Evaluator<'_>, service: ServiceIndex) -> Reason {
         return Reason::Pinned;
     };
     if row[nearest] >= row[home] - 1e-9 {
-        return Reason::Best(nearest, Cost::from_kb_ms(row[nearest] - row[home]));
+        return Reason::Best(nearest, quantity(row[nearest] - row[home]));
     }
-    let gain = |node: NodeIndex| Cost::from_kb_ms(row[home] - row[node]);
+    let gain = |node: NodeIndex| quantity(row[home] - row[node]);
     // Prefer a cheaper node with free capacity over a full one.
     let open = others
         .iter()
@@ -108,9 +143,7 @@ pub fn reason(evaluator: &Evaluator<'_>, service: ServiceIndex) -> Reason {
         open,
         largest_shortage(evaluator.loads(), problem, service, nearest),
     ) {
-        (Some(node), _) if evaluator.rank_after(service, node).beats(evaluator.rank()) => {
-            Reason::Unseen(node, gain(node))
-        }
+        (Some(node), _) if is_better(node) => Reason::Unseen(node, gain(node)),
         (None, Some((resource, amount))) => {
             Reason::NoRoom(nearest, gain(nearest), resource, amount)
         }

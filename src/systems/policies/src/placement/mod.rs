@@ -22,6 +22,8 @@
 //! cost. Moves are counted from [`Service::current`](problem::Service::current) and may have a
 //! price and a limit.
 //!
+//! A problem may also have a workload, from which [`response_time`] predicts a second objective.
+//!
 //! # Writing a policy
 //!
 //! A policy is described by a [`Policy`] (name, parameters, constructor). Built-in policies are
@@ -63,6 +65,7 @@ mod policy_registry;
 pub mod problem;
 mod problem_input;
 mod random_placer;
+pub mod response_time;
 pub mod search;
 pub mod sequential_scheduling;
 #[cfg(test)]

@@ -92,6 +92,13 @@ pub trait Placer: Send {
         let _ = on_progress;
         self.place(problem, time_up)
     }
+
+    /// Returns `true` if the placer minimises the [predicted response time](super::response_time)
+    /// of `problem`, and not its cost.
+    fn minimises_time(&self, problem: &Problem) -> bool {
+        let _ = problem;
+        false
+    }
 }
 
 /// The built-in policies. Add new ones here.

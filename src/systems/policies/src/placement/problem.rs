@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use longhaul_core::topology::NodeIndex;
 
+use super::response_time::Workload;
 use super::{Objective, Placement, ProblemError};
 
 pub use super::problem_input::{
@@ -45,6 +46,8 @@ pub struct Problem {
     /// Cost of a service's traffic with services outside the problem, by service and node, in
     /// kilobytes times milliseconds; empty if there are none outside.
     pulls: Vec<f64>,
+    /// The requests behind the traffic, if they are known. Subproblems have none.
+    workload: Option<Arc<Workload>>,
 }
 
 /// The services and edges of a subproblem created by the search.
@@ -194,7 +197,19 @@ impl Problem {
             free,
             allowed,
             pulls: Vec::new(),
+            workload: None,
         }
+    }
+
+    /// Returns the problem with the requests that its services answer.
+    #[must_use]
+    pub fn with_workload(mut self, workload: Workload) -> Self {
+        self.workload = Some(Arc::new(workload));
+        self
+    }
+
+    pub fn workload(&self) -> Option<&Workload> {
+        self.workload.as_deref()
     }
 
     /// Returns the problem with its objective replaced by `objective`.

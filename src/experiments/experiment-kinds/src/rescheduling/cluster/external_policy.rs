@@ -18,7 +18,7 @@ use longhaul_kubernetes::kubectl::Kubectl;
 use longhaul_kubernetes::workloads::measured_delays;
 use longhaul_policies::placement::NO_DEADLINE;
 use longhaul_policies::placement::trade::rescheduling_decision::decide;
-use longhaul_policies::placement::trade::rescheduling_trigger::{Reason, Trigger};
+use longhaul_policies::placement::trade::rescheduling_trigger::Reason;
 use longhaul_rescheduler::TRIAL_NAMESPACE;
 use longhaul_rescheduler::api::{POD_MOVES, RESCHEDULERS, find};
 use longhaul_rescheduler::cluster::ClusterSnapshot;
@@ -32,6 +32,7 @@ use longhaul_rescheduler::traffic::{IgnoredCallers, observe};
 
 use super::ClusterScenario;
 use crate::rescheduling::TrafficUnit;
+use crate::rescheduling::rescheduler::describe_gain;
 use crate::rescheduling::trial_driver::{HistoryEntry, HistoryEvent, program_placer};
 
 const TICK: Duration = Duration::from_millis(100);
@@ -156,12 +157,16 @@ impl ExternalPolicy<'_> {
         placer.check()?;
         let took = self.now().since(at);
 
-        let costs = (decision.before, decision.after);
         let mut moves = query.moves(&decision.placement);
-        if trigger.rule.least_gain > 0.0 && !Trigger::new(trigger.rule).is_worth(costs.0, costs.1) {
+        if !decision.is_worth(trigger.rule.least_gain) {
             moves.clear();
         }
-        let what = HistoryEvent::Placed(Reason::Slow(mean), costs, moves.len(), took);
+        let what = HistoryEvent::Placed(
+            Reason::Slow(mean),
+            describe_gain(&decision),
+            moves.len(),
+            took,
+        );
         Ok((HistoryEntry { at, what }, moves))
     }
 

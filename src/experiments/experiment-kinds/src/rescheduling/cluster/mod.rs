@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 
 use longhaul_application::{Application, GraphService, RequestKind, ServiceCall, ServiceGraph};
 use longhaul_core::topology::{NodeIndex, NodeName};
-use longhaul_core::units::{Rtt, Span};
-use longhaul_core::yaml::{FromStrValue, Located, OrderedMap};
+use longhaul_core::units::{Probability, Rtt, Span};
+use longhaul_core::yaml::{FromStrValue, Located, OrderedMap, YamlLocation};
 use longhaul_dataplane::workload::ServiceTime;
 use longhaul_matrix::DelayMatrix;
 use longhaul_rescheduler::time::DurationWithUnit;
@@ -230,6 +230,23 @@ fn workload(name: String) -> GraphService {
     }
 }
 
+fn timeline_event(
+    event: &EventDocument,
+    location: YamlLocation,
+    input: &ScenarioInput,
+) -> Result<TimelineEvent, PlanBuildError> {
+    match event {
+        EventDocument::Matrix(path) => {
+            Ok(TimelineEvent::Delays(event_matrix(input, path, location)?))
+        }
+        EventDocument::Link(rule) => Ok(TimelineEvent::Link(LinkChangeEvent::new(rule))),
+        EventDocument::FailMove(_) => {
+            let message = "`failMove` works only with synthetic services, not with manifests";
+            Err((location, PlanErrorKind::Form(message.to_owned())).into())
+        }
+    }
+}
+
 impl ClusterScenario {
     pub(super) fn read(input: &ScenarioInput) -> Result<Self, PlanBuildError> {
         let own: PlanSections = input.parse()?;
@@ -254,25 +271,9 @@ impl ClusterScenario {
             .collect();
         let manifests = read_manifests(input, &names)?;
         let names: Vec<String> = names.into_iter().map(|name| name.value).collect();
-        let changes = timeline(
-            input,
-            &own.timeline,
-            duration,
-            |event, location| match event {
-                EventDocument::Matrix(path) => {
-                    Ok(TimelineEvent::Delays(event_matrix(input, path, location)?))
-                }
-                EventDocument::Link(rule) => Ok(TimelineEvent::Link(LinkChangeEvent::new(rule))),
-                EventDocument::FailMove(_) => Err((
-                    location,
-                    PlanErrorKind::Form(
-                        "`failMove` works only with synthetic services, not with manifests"
-                            .to_owned(),
-                    ),
-                )
-                    .into()),
-            },
-        )?;
+        let changes = timeline(input, &own.timeline, duration, |event, location| {
+            timeline_event(event, location, input)
+        })?;
         let mut pinned = BTreeMap::new();
         for (name, start) in &document.pinned.0 {
             pinned.insert(
@@ -290,6 +291,9 @@ impl ClusterScenario {
             is_in_cluster: true,
             is_estimate: false,
             call_times: application_model.times.clone(),
+            cpu_share: Probability::ZERO,
+            ignores_load: false,
+            weights: application_model.weights.clone(),
             duration,
             warm_up,
             file: names.join(", "),

@@ -129,7 +129,15 @@ pub(super) fn service(
         plan.service_cores(instance.service),
     );
     args.extend(["--application", APPLICATION, "--proxy", PROXY].map(str::to_owned));
-    args.extend(["--call-timeout".to_owned(), timeout]);
+    let millicores = plan.capacities.get(&nodes[instance.node].name).free_cpu();
+    for (option, value) in [
+        ("--call-timeout", timeout),
+        ("--node-cpu", format!("cpu-{}", instance.node + 1)),
+        ("--millicores", millicores.to_string()),
+        ("--cpu-share", plan.cpu_share(instance.service).to_string()),
+    ] {
+        args.extend([option.to_owned(), value]);
+    }
     args
 }
 

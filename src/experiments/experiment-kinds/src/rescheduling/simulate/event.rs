@@ -1,5 +1,7 @@
 //! The events of a simulated application.
 
+use longhaul_core::topology::NodeIndex;
+
 use crate::rescheduling::migration::ServiceInstanceId;
 
 /// A simulation event. Calls are identified by their slot (index) in the call table.
@@ -11,6 +13,8 @@ pub(super) enum SimulationEvent {
     Again(usize, PacketDirection, u32),
     /// A call reaches its instance.
     Arrive(usize),
+    /// A call may have ended its computing on this node.
+    Computed(NodeIndex),
     /// A service finishes its own processing of a call, not counting the calls that it makes.
     Worked(usize),
     /// A call's response reaches its caller.

@@ -31,7 +31,7 @@ impl RunningApplication for SimulatedApplication<'_> {
         self.instances.push(SimulatedInstance {
             service,
             node,
-            cores: FifoServer::new(self.plan.service_cores(service)),
+            threads: FifoServer::new(self.plan.service_cores(service)),
             is_open: false,
             in_flight: 0,
         });
@@ -83,6 +83,7 @@ impl RunningApplication for SimulatedApplication<'_> {
     }
 
     fn counted(&mut self) -> Result<LoadCounters, TrialError> {
+        self.count_timeouts();
         Ok(self.counters.clone())
     }
 

@@ -10,12 +10,14 @@ use anyhow::Context;
 use clap::{Args, Parser};
 use hyper::header::HeaderValue;
 
+use super::node_cpu::NodeCpu;
+use super::server::CommandSettings;
 use crate::serving::ConnectionLimits;
 use crate::workload::ServiceTime;
 use crate::workload::service::{self, ApplicationContext, ServiceOptions, ServiceTimeMode};
-use longhaul_application::{Application, CallTimes};
+use longhaul_application::Application;
 use longhaul_core::program::{YEAR, finish, time, version};
-use longhaul_core::units::Span;
+use longhaul_core::units::{Probability, Span};
 use longhaul_core::{formats, limited_reader};
 
 /// Answers HTTP requests after a configurable service time.
@@ -55,6 +57,12 @@ pub struct ServiceArgs {
     /// Number of cores, each of which processes one request at a time
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1_024))]
     cores: u16,
+    /// Share a node's simulated CPU with the other services that name this file
+    #[arg(long, value_name = "FILE", requires = "millicores")]
+    node_cpu: Option<PathBuf>,
+    /// Capacity of the shared CPU, such as 4000 for four cores
+    #[arg(long, value_name = "N", requires = "node_cpu", value_parser = clap::value_parser!(u64).range(1..))]
+    millicores: Option<u64>,
     /// Maximum number of queued requests; further requests get status 503
     #[arg(long, value_name = "N", default_value_t = 1_000)]
     queue: usize,
@@ -74,6 +82,14 @@ pub struct ServiceArgs {
     /// Proxy for calls to the application's other services
     #[arg(long, value_name = "ADDRESS:PORT", requires = "application")]
     proxy: Option<SocketAddr>,
+    /// Share of the times of the application's calls that is computing
+    #[arg(
+        long,
+        value_name = "SHARE",
+        default_value = "0%",
+        requires = "application"
+    )]
+    cpu_share: Probability,
     /// Timeout for calls to other services
     #[arg(long, value_name = "DURATION", default_value = "3s", value_parser = time(Span::from_millis(1), YEAR), requires = "application")]
     call_timeout: Span,
@@ -87,13 +103,24 @@ pub fn command() -> ExitCode {
 
 pub fn run(args: ServiceArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
     let mut application = None;
-    let mut times = CallTimes::new();
+    let mut settings = CommandSettings {
+        cpu_share: args.cpu_share,
+        ..CommandSettings::default()
+    };
+    if let Some((file, millicores)) = args.node_cpu.as_ref().zip(args.millicores) {
+        anyhow::ensure!(
+            args.work == ServiceTimeMode::Virtual,
+            "--node-cpu simulates a CPU, but `--work cpu` uses a real one; remove one of them"
+        );
+        let node = NodeCpu::open(file, millicores, usize::from(args.cores));
+        settings.node_cpu = Some(node.with_context(|| format!("--node-cpu {}", file.display()))?);
+    }
     if let (Some(file), Some(proxy)) = (&args.application, args.proxy) {
         let name = file.display().to_string();
         let text = limited_reader::read(file).with_context(|| format!("cannot read {name}"))?;
         let parsed = Application::parse(&name, text.as_bytes())?;
         let graph = Arc::new(parsed.graph);
-        times = parsed.times;
+        settings.call_times = parsed.times;
         anyhow::ensure!(
             !graph.requests.is_empty(),
             "{name} has no `requests`, so the calls between services are unknown; add them"
@@ -117,7 +144,7 @@ pub fn run(args: ServiceArgs, out: &mut dyn Write) -> anyhow::Result<ExitCode> {
         bounds: ConnectionLimits::default(),
         application,
     };
-    service::server::serve_with_times(&options, times, &mut |address| {
+    service::server::serve_with(&options, settings, &mut |address| {
         let ready = formats::line(
             formats::SERVICE,
             serde_json::json!({ "listening": address }),

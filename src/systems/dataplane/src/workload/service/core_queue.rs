@@ -36,18 +36,19 @@ impl CoreQueue {
 
     /// Admits a request and returns its completion time and service time.
     ///
-    /// The service time is `requested_work` if given, and is drawn at random otherwise. Rejected
-    /// requests do not advance the random number generator.
+    /// The service time is `requested_work` if given, and is drawn at random otherwise. `extra`
+    /// adds to it. Rejected requests do not advance the random number generator.
     pub fn arrive(
         &mut self,
         now: Moment,
         requested_work: Option<Span>,
+        extra: Span,
     ) -> Result<(Moment, Span), QueueFull> {
         if self.taken >= self.capacity {
             return Err(QueueFull);
         }
         self.taken += 1;
-        let work = requested_work.unwrap_or_else(|| self.time.draw(&mut self.stream));
+        let work = requested_work.unwrap_or_else(|| self.time.draw(&mut self.stream)) + extra;
         Ok((self.fifo.take(now, work), work))
     }
 
@@ -81,12 +82,20 @@ mod tests {
     #[test]
     fn serves_requests_in_fifo_order() {
         let mut single_core = station(1, 10);
-        let done =
-            [0, 1, 2, 40].map(|ms| single_core.arrive(Moment::from_millis(ms), None).unwrap().0);
+        let done = [0, 1, 2, 40].map(|ms| {
+            single_core
+                .arrive(Moment::from_millis(ms), None, Span::ZERO)
+                .unwrap()
+                .0
+        });
         assert_eq!(done, [10, 20, 30, 50].map(Moment::from_millis));
         let mut dual_core = station(2, 10);
-        let done =
-            [0, 1, 2, 40].map(|ms| dual_core.arrive(Moment::from_millis(ms), None).unwrap().0);
+        let done = [0, 1, 2, 40].map(|ms| {
+            dual_core
+                .arrive(Moment::from_millis(ms), None, Span::ZERO)
+                .unwrap()
+                .0
+        });
         assert_eq!(done, [10, 11, 20, 50].map(Moment::from_millis));
     }
 
@@ -94,12 +103,19 @@ mod tests {
     fn full_queue_rejects_without_side_effects() {
         let mut queue = station(1, 1);
         assert!(
-            queue.arrive(Moment::START, None).is_ok() && queue.arrive(Moment::START, None).is_ok()
+            queue.arrive(Moment::START, None, Span::ZERO).is_ok()
+                && queue.arrive(Moment::START, None, Span::ZERO).is_ok()
         );
-        assert_eq!(queue.arrive(Moment::START, None), Err(QueueFull));
+        assert_eq!(
+            queue.arrive(Moment::START, None, Span::ZERO),
+            Err(QueueFull)
+        );
         queue.leave();
         assert_eq!(
-            queue.arrive(Moment::from_millis(10), None).unwrap().0,
+            queue
+                .arrive(Moment::from_millis(10), None, Span::ZERO)
+                .unwrap()
+                .0,
             Moment::from_millis(30)
         );
         assert_eq!(queue.taken(), 2);

@@ -8,6 +8,7 @@ mod cpu_overhead;
 mod cpu_workers;
 mod downstream_calls;
 mod metrics;
+mod node_cpu;
 mod server;
 
 pub use core_queue::{CoreQueue, QueueFull};

@@ -19,13 +19,14 @@ use super::cpu_overhead::CpuOverheadEstimator;
 use super::cpu_workers::{CpuWorkerPool, thread_cpu_time};
 use super::downstream_calls::{ApplicationContext, CallId, DownstreamCaller, ROUND_TRIP_PATH};
 use super::metrics::{ByteCounters, Metrics};
+use super::node_cpu::NodeCpu;
 use crate::serving::{self, Clock, ConnectionLimits, HttpListener, PreciseTimers, ShutdownSender};
 use crate::workload::{
     CALLER_HEADER, INSTANCE_HEADER, PROCESSING_HEADER, ServiceTime, WORK_HEADER,
 };
-use longhaul_application::CallTimes;
+use longhaul_application::{CallTimes, split_call_time};
 use longhaul_core::remedy;
-use longhaul_core::units::{Moment, Span};
+use longhaul_core::units::{Moment, Probability, Span};
 use longhaul_sim::RandomStreams;
 
 /// Maximum service time that a request may ask for.
@@ -72,6 +73,15 @@ pub enum ServiceError {
     System(#[from] io::Error),
 }
 
+/// The settings of a service that only the command has.
+#[derive(Debug, Default)]
+pub(super) struct CommandSettings {
+    /// The times of the application's calls, and the share of them that is computing.
+    pub(super) call_times: CallTimes,
+    pub(super) cpu_share: Probability,
+    pub(super) node_cpu: Option<NodeCpu>,
+}
+
 struct SyntheticService {
     clock: Clock,
     timers: PreciseTimers,
@@ -83,19 +93,19 @@ struct SyntheticService {
     name: HeaderValue,
     body: Bytes,
     calls: Option<Arc<DownstreamCaller>>,
-    call_times: CallTimes,
+    settings: CommandSettings,
     call_time_rng: Mutex<ChaCha8Rng>,
 }
 
 /// Serves until SIGTERM or SIGINT, then drains requests in flight.
 pub fn serve(options: &ServiceOptions, ready: ReadyCallback<'_>) -> Result<(), ServiceError> {
-    serve_with_times(options, CallTimes::new(), ready)
+    serve_with(options, CommandSettings::default(), ready)
 }
 
-/// Like [`serve`], for an application whose calls have times of their own.
-pub(super) fn serve_with_times(
+/// Like [`serve`], with further settings.
+pub(super) fn serve_with(
     options: &ServiceOptions,
-    call_times: CallTimes,
+    settings: CommandSettings,
     ready: ReadyCallback<'_>,
 ) -> Result<(), ServiceError> {
     let clock = Clock::start();
@@ -103,7 +113,7 @@ pub(super) fn serve_with_times(
         let signalled = serving::signalled()?;
         let listener = serving::bind(options.listen)
             .map_err(|error| ServiceError::Listen(options.listen, remedy::listening(error)))?;
-        let service = Arc::new(SyntheticService::new(options, call_times, clock)?);
+        let service = Arc::new(SyntheticService::new(options, settings, clock)?);
         let driver = Arc::clone(&service);
         let (shutdown, shutdown_receiver) = ShutdownSender::new();
         tokio::spawn(async move { driver.timers.run().await });
@@ -124,7 +134,7 @@ pub(super) fn serve_with_times(
 }
 
 impl SyntheticService {
-    fn new(options: &ServiceOptions, call_times: CallTimes, clock: Clock) -> io::Result<Self> {
+    fn new(options: &ServiceOptions, settings: CommandSettings, clock: Clock) -> io::Result<Self> {
         let streams = RandomStreams::new(options.seed);
         let stream = streams.stream("service", 0);
         // The services of an application may share a seed.
@@ -152,7 +162,7 @@ impl SyntheticService {
                 .clone()
                 .map(DownstreamCaller::new)
                 .map(Arc::new),
-            call_times,
+            settings,
             call_time_rng: Mutex::new(own_streams.stream("call time", 0)),
         })
     }
@@ -237,20 +247,33 @@ impl SyntheticService {
         // much earlier.
         let now = self.clock.now();
         let arrival = Moment::START + now.since(Moment::START).saturating_sub(active.overhead);
-        let (done, work) = self.queue.lock().arrive(arrival, requested_work).ok()?;
+        let (computing, wait) = self.draw_call_time(call.map(|(_, call)| call));
+        let (done, work) = self
+            .queue
+            .lock()
+            .arrive(arrival, requested_work, computing)
+            .ok()?;
         self.metrics.present.inc();
         let mut failed = None;
         if work > Span::ZERO || done > arrival || call.is_some() {
             let service = Arc::clone(self);
-            let work = work.saturating_sub(active.overhead);
+            let overhead = active.overhead;
             let call_id = call.map(|(_, call)| call);
             // Use a separate task, so that the work continues if the client disconnects. The task
             // does not panic and is never aborted.
             let spent = tokio::spawn(async move {
-                service.spend(done, work).await;
+                let spent = service.spend(done, work, overhead).await;
+                service.leave();
+                let done = match spent {
+                    Ok(done) => done,
+                    Err(error) => return Some(format!("cannot use the node's CPU: {error}")),
+                };
                 let (calls, call_id) = service.calls.as_ref().zip(call_id)?;
-                service.wait_call_time(done, call_id).await;
-                calls.call_downstream(call_id).await.err()
+                if wait > Span::ZERO {
+                    service.timers.wait_until(done + wait).await;
+                }
+                let error = calls.call_downstream(call_id).await.err()?;
+                Some(error.to_string())
             });
             failed = spent.await.ok().flatten();
         } else {
@@ -279,26 +302,29 @@ impl SyntheticService {
         (work <= MAX_REQUESTED_WORK).then_some(work)
     }
 
-    async fn spend(&self, done: Moment, work: Span) {
-        match &self.cpu_pool {
-            Some(cpu_pool) => cpu_pool.burn(work).await,
-            None => self.timers.wait_until(done).await,
+    /// Does `work`, of which the server itself takes `overhead`, and returns the time of its end.
+    /// That is `done` if no other service shares the cores.
+    async fn spend(&self, done: Moment, work: Span, overhead: Span) -> io::Result<Moment> {
+        if let Some(cpu_pool) = &self.cpu_pool {
+            cpu_pool.burn(work.saturating_sub(overhead)).await;
+            return Ok(self.clock.now());
         }
-        self.leave();
+        if let Some(node) = &self.settings.node_cpu
+            && work > Span::ZERO
+        {
+            return node
+                .compute((work, overhead), self.clock, &self.timers)
+                .await;
+        }
+        self.timers.wait_until(done).await;
+        Ok(done)
     }
 
-    /// Waits for the call's own time, which starts when the work is `done` and occupies no core.
-    async fn wait_call_time(&self, done: Moment, call: CallId) {
-        let Some(time) = self.call_times.get(&(call.kind, call.index)) else {
-            return;
-        };
-        let wait = ServiceTime::from(*time).draw(&mut self.call_time_rng.lock());
-        let start = if self.cpu_pool.is_some() {
-            self.clock.now()
-        } else {
-            done
-        };
-        self.timers.wait_until(start + wait).await;
+    /// Draws a call's own time: the part that computes, and the part that occupies no core.
+    fn draw_call_time(&self, call: Option<CallId>) -> (Span, Span) {
+        let time = call.and_then(|call| self.settings.call_times.get(&(call.kind, call.index)));
+        let time = time.map(|time| ServiceTime::from(*time).draw(&mut self.call_time_rng.lock()));
+        split_call_time(time.unwrap_or_default(), self.settings.cpu_share)
     }
 
     fn leave(&self) {

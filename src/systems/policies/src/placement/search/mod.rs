@@ -19,6 +19,9 @@
 //! region (`region_refinement`) alternates with global cycles. The outline and each region have
 //! few nodes, so they use tables of costs and population methods (`tables`).
 //!
+//! If the problem has a workload, a short search for its cost only gives the start of one for its
+//! [response time](super::response_time).
+//!
 //! All phases stop by counting trials, never by an own clock, and parallel work does not depend on
 //! the number of CPUs. The result is therefore the same on every machine.
 //!
@@ -57,9 +60,10 @@ use crate::parameters::{Definition, Kind, Value};
 
 use super::branch_and_bound::prove_within_reach;
 use super::parallel_greedy::Pga;
+use super::problem::Weights;
 use super::{
-    Evaluator, IGNORE_PROGRESS, OnProgress, Placed, Placement, Placer, Policy, Problem, TimeUp,
-    start,
+    Evaluator, IGNORE_PROGRESS, Objective, OnProgress, Placed, Placement, Placer, Policy, Problem,
+    TimeUp, response_time, start,
 };
 use best_placement::{BestPlacement, descend, revert_useless_moves};
 use local_search::LocalSearch;
@@ -80,17 +84,32 @@ const KICKS: Definition = Definition {
     default: Value::Count(2000),
 };
 
+const OBJECTIVE: Definition = Definition {
+    name: "objective",
+    what: "what to minimise; `auto` is the predicted response time if an application's requests are \
+        known, and otherwise the cost of traffic",
+    kind: Kind::Choice(&["auto", "traffic"]),
+    default: Value::Choice("auto"),
+};
+
+/// The divisor of the budget for the cost of traffic, if that search only gives a start.
+const START_DIVISOR: u64 = 10;
+
 pub(super) const POLICY: Policy = Policy {
     name: "search",
     what: "longhaul's own anytime search, which improves a greedy placement by multilevel \
         annealing and random perturbations",
-    parameters: &[EFFORT, KICKS],
+    parameters: &[OBJECTIVE, EFFORT, KICKS],
     build: |setting| {
-        Box::new(Search {
+        let search = Search {
             effort: setting.parameters.count(EFFORT.name),
             kicks: setting.parameters.count(KICKS.name),
             stream: setting.stream,
-        })
+        };
+        match setting.parameters.choice(OBJECTIVE.name) {
+            "traffic" => Box::new(search),
+            _ => Box::new(ResponseTimeSearch(search)),
+        }
     },
 };
 
@@ -140,6 +159,45 @@ impl Placer for Search {
         on_progress: OnProgress<'_>,
     ) -> Placed {
         self.improve_with_progress(problem, &start(problem), time_up, on_progress)
+    }
+}
+
+/// Minimises the response time where it can be predicted, and otherwise the cost.
+#[derive(Debug)]
+struct ResponseTimeSearch(Search);
+
+impl Placer for ResponseTimeSearch {
+    fn place(&mut self, problem: &Problem, time_up: TimeUp<'_>) -> Placed {
+        self.place_telling(problem, time_up, IGNORE_PROGRESS)
+    }
+
+    fn place_telling(
+        &mut self,
+        problem: &Problem,
+        time_up: TimeUp<'_>,
+        on_progress: OnProgress<'_>,
+    ) -> Placed {
+        if !self.minimises_time(problem) {
+            return self.0.place_telling(problem, time_up, on_progress);
+        }
+        let mut search = Search {
+            effort: self.0.effort.div_ceil(START_DIVISOR),
+            kicks: self.0.kicks / START_DIVISOR,
+            stream: self.0.stream.clone(),
+        };
+        let start = search.place(problem, time_up);
+        response_time::minimise(problem, start, self.0.effort, &mut self.0.stream, time_up)
+    }
+
+    /// Weights and prices are terms of the cost, so they select it.
+    fn minimises_time(&self, problem: &Problem) -> bool {
+        let unpriced = Objective {
+            max_moves: problem.objective().max_moves,
+            ..Objective::default()
+        };
+        problem.workload().is_some()
+            && *problem.objective() == unpriced
+            && problem.draft().weights == Weights::default()
     }
 }
 

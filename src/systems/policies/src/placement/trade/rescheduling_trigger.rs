@@ -95,20 +95,11 @@ impl Trigger {
         let mean = Span::from_nanos(total.checked_div(seen.good + count)?);
         (mean > self.rule.target).then_some(Reason::Slow(mean))
     }
-
-    /// Returns `true` if the cost reduction from `before` to `after` is large enough to justify
-    /// moving services.
-    pub fn is_worth(&self, before: crate::placement::Cost, after: crate::placement::Cost) -> bool {
-        let before = before.as_kb_ms();
-        let after = after.as_kb_ms();
-        after < before && before - after >= self.rule.least_gain * before
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::placement::Cost;
 
     fn trigger() -> Trigger {
         Trigger::new(Rule {
@@ -170,18 +161,5 @@ mod tests {
             trigger.look(now, seen(10, 0, 900)).is_some()
         });
         assert_eq!(fired, [true, false, false, true, false, true]);
-    }
-
-    #[test]
-    fn small_cost_reduction_does_not_justify_moves() {
-        for (before, after, is_worth) in [
-            (100.0, 90.0, true),
-            (100.0, 91.0, false),
-            (0.0, 0.0, false),
-            (10.0, 20.0, false),
-        ] {
-            let worth = trigger().is_worth(Cost::from_kb_ms(before), Cost::from_kb_ms(after));
-            assert_eq!(worth, is_worth, "{before} {after}");
-        }
     }
 }

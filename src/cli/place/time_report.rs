@@ -1,0 +1,54 @@
+//! The parts of the result of `longhaul place` that concern response times. Performs no I/O.
+
+use std::fmt::{self, Write};
+
+use super::report::PlacementReport;
+use longhaul_core::sanitize::OneLine;
+use longhaul_policies::placement::explain::Move;
+use longhaul_policies::placement::response_time::{Prediction, Predictor};
+
+impl PlacementReport<'_> {
+    /// Returns the predictions for the initial and the computed placement, if the requests are known.
+    pub(super) fn times(&self) -> Option<[Prediction; 2]> {
+        let mut predictor = Predictor::new(self.problem)?;
+        Some([&self.initial, &self.decision.placed.placement].map(|it| predictor.predict(it)))
+    }
+
+    /// Says what the predicted time is, and what it leaves out.
+    pub(super) fn time_meaning(&self) -> &'static str {
+        let workload = self.problem.workload();
+        if workload.is_some_and(|workload| workload.clients.is_empty()) {
+            "the predicted mean, without the way from --clients"
+        } else {
+            "the predicted mean response time"
+        }
+    }
+
+    /// Describes the node that cannot keep up with its load, if there is one.
+    pub(super) fn overload(&self) -> Option<String> {
+        let [_, after] = self.times()?;
+        let (node, utilisation) = after.busiest;
+        after.mean().is_none().then(|| {
+            let (node, percent) = (self.node(node), utilisation * 100.0);
+            format!("at this --rate, `{node}` would need {percent:.0} % of its CPU")
+        })
+    }
+
+    /// Writes the moves, each with the response time once it and those above it are made.
+    pub(super) fn write_moves_by_time(&self, text: &mut String, moves: &[Move]) -> fmt::Result {
+        let Some(mut predictor) = Predictor::new(self.problem) else {
+            return Ok(());
+        };
+        let width = self.width();
+        writeln!(text, "\n{:width$}  {:>12}  move", "service", "time after")?;
+        let mut placement = self.initial.clone();
+        for step in moves {
+            placement.set(step.service, step.to);
+            let time = predictor.predict(&placement);
+            let way = format!("{} → {}", self.node(step.from), self.node(step.to));
+            let service = self.service(step.service);
+            writeln!(text, "{service:width$}  {time:>12}  {}", OneLine(way))?;
+        }
+        Ok(())
+    }
+}
