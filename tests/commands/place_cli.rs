@@ -217,3 +217,65 @@ fn errors_include_file_position() {
         "{printed}"
     );
 }
+
+/// `web` sends most bytes to `images`, but waits ten times for `db`. Each node has room for two.
+const APPLICATION: &str = "\
+apiVersion: longhaul/v1
+services:
+  - {name: web, cpu: 500, memory: 1}
+  - {name: db, cpu: 500, memory: 1}
+  - {name: images, cpu: 500, memory: 1}
+requests:
+  get: {to: web, then: [{to: db, times: 10}, {to: images, responseBytes: 900000}]}
+";
+
+fn place_application(args: &str) -> (Option<i32>, serde_json::Value) {
+    let folder = tempfile::tempdir().unwrap();
+    let nodes = "apiVersion: longhaul/v1\nnodes:\n  a: {capacity: {cpu: 1, memory: 1Gi}}\n  \
+                 b: {capacity: {cpu: 1, memory: 1Gi}}\n";
+    for (name, text) in [
+        ("app.yaml", APPLICATION),
+        ("nodes.yaml", nodes),
+        ("net.csv", ",a,b\na,0,10\nb,10,0\n"),
+    ] {
+        std::fs::write(folder.path().join(name), text).unwrap();
+    }
+    let line = format!("place -t app.yaml -m net.csv -N nodes.yaml --json --explain {args}");
+    let output = Command::new(env!("CARGO_BIN_EXE_longhaul"))
+        .args(line.split_whitespace())
+        .current_dir(folder.path())
+        .output()
+        .unwrap();
+    let document = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    (output.status.code(), document)
+}
+
+#[test]
+fn application_is_placed_for_its_response_time() {
+    let (code, found) = place_application("--clients b");
+    let placement = serde_json::json!({"web": "b", "db": "b", "images": "a"});
+    assert_eq!((code, &found["placement"]), (Some(0), &placement));
+    assert_eq!(found["after"]["response_ms"], 20.0);
+
+    for by_cost in ["--set objective=traffic", "--weights 1,1"] {
+        let (_, found) = place_application(by_cost);
+        assert_eq!(found["after"]["response_ms"], 200.0, "{by_cost}");
+    }
+    assert_eq!(place_application("--clients c").0, Some(2));
+}
+
+/// At 95 requests a second, `db` needs 95 % of a node, and at 110 more than one.
+#[test]
+fn load_separates_services_and_fails_if_no_node_keeps_up() {
+    let (code, found) = place_application("--service-time 1ms --rate 95/s");
+    assert_eq!(code, Some(0), "{found}");
+    assert_ne!(found["placement"]["web"], found["placement"]["db"]);
+
+    let (code, found) = place_application("--service-time 1ms --rate 110/s");
+    assert_eq!(code, Some(1), "{found}");
+    assert!(
+        found["does_not_fit"]
+            .to_string()
+            .contains("110 % of its CPU")
+    );
+}

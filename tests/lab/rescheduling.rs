@@ -133,3 +133,36 @@ fn nearest_replica_answers_after_the_times_of_its_calls() {
         assert!((195.0..380.0).contains(&upper_quartile), "{latencies:?}");
     });
 }
+
+const SHARED_CPU_PLAN: &str = "\
+apiVersion: longhaul/v1
+name: shared
+testbed: lab
+topologies: [{uniform: {nodes: 2, rtt: 1ms}}]
+strategies: [{policy: stay}]
+rescheduling:
+  application:
+    services: [{name: web, cpu: 1, memory: 1}, {name: db, cpu: 1, memory: 1}]
+    requests: {get: {to: web, time: 1ms, then: [{to: db, time: 100ms}]}}
+  nodes: {cpu: 500, memory: 9}
+  pinned: {web: n1, db: n1}
+  services: {web: {time: {fixed: 50ms}}, db: {cpuShare: 50%}}
+  duration: 1s
+  load: {rate: 1/s}
+  loadTest: {each: 8s, rates: [50/s], inFlight: 3}
+  trigger: {every: 1s, target: 9s, window: 1s, coolDown: 1s}
+";
+
+/// A request computes for 100 ms on half a core. With a core for each service, 20 would pass a second.
+#[test]
+fn services_on_a_node_share_its_cpu() {
+    run_on_private_host(|| {
+        let user = User::all().pop().unwrap();
+        user.write("plan.yaml", SHARED_CPU_PLAN);
+        user.succeed(&["run", "plan.yaml", "--output", "out"]);
+
+        let steps = lines(&user.folder().join("out/trials/p0-t0-r0-s0/steps.csv"));
+        let answered = number(&steps[0], "answered_per_s");
+        assert!((4.0..5.3).contains(&answered), "{steps:?}");
+    });
+}

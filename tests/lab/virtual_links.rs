@@ -233,7 +233,7 @@ rescheduling:
       small: {to: a, then: [{to: b, requestBytes: 1000}]}
       put: {to: a, then: [{to: b, requestBytes: 50000}]}
       get: {to: a, then: [{to: b, responseBytes: 20000}]}
-  nodes: {cpu: 10, memory: 10}
+  nodes: {cpu: 1000, memory: 10}
   start: spread
   duration: 8s
   warmUp: 1s

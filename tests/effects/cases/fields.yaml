@@ -364,6 +364,7 @@ subjects:
       - "load={rate: 5/s}"
       - "loadTest={each: 1s, rates: [5/s]}"
       - "service={time: {fixed: 9ms}}"
+      - application=timed.yaml cpuShare=100%
       - timeout=5ms
       - localRtt=3ms
       - startTime=900ms
@@ -371,7 +372,7 @@ subjects:
       - traffic=calls
     forms:
       plain:
-        setup: "sed 's/cpu: 500/cpu: 900/' shop.yaml > heavy.yaml"
+        setup: "sed 's/cpu: 500/cpu: 900/' shop.yaml > heavy.yaml; sed 's/to: stock, r.*: 9000/&, time: 300ms/' shop.yaml > timed.yaml"
         file: 'rescheduling={@}'
         settings: >-
           application=shop.yaml nodes={cpu: 1000, memory: 1024} pinned={shop: a} start=spread
@@ -391,11 +392,12 @@ subjects:
         samples: ["pinned={shop: c}", duration=2s, "load={rate: 8/s, arrivals: fixed}", duration=5s startTime=1ms]
   - name: plan, rescheduling service
     syntax: yaml
-    samples: ["time={fixed: 9ms}", cores=4]
+    samples: ["time={fixed: 9ms}", cores=4, cpu=900]
     forms:
       plain: {file: 'rescheduling.service={@}', settings: "time={fixed: 60ms} cores=1", run: *rescheduling}
   - name: plan, rescheduling named service
     syntax: yaml
+    exempt: {cpuShare: needs calls with times; see cpu_tests.rs}
     samples: [replicas=2, "time={fixed: 9ms}", cores=4, start=a, "nodes=[c]"]
     forms:
       plain: {file: 'rescheduling.services.stock={@}', settings: "start=c time={fixed: 150ms} cores=1", run: *rescheduling}

@@ -626,6 +626,10 @@ subjects:
       - --weights=1,0
       - --policy=search --time-limit=1ns
       - "!--current --policy=random --seed=7"
+      - --clients=n3
+      - --service-time=3ms
+      - --service-time=3ms --rate=90/s
+      - --service-time=3ms --rate=90/s --cpu-share=50%
       - --prometheus=monitoring/prometheus:9090
       - --metrics=istio
       - --names=abc.csv
@@ -644,6 +648,11 @@ subjects:
         setup: "head -9 traffic.csv > less.csv; (echo '# kind: rtt'; grep -v '^#' trade.csv) > trips.csv"
         settings: --traffic=traffic.csv --matrix=trade.csv --capacities=nodes.yaml --services=services.yaml --current=current.yaml --policy=pga
         keep: '^file .*|^policy +\S+|^(cost|n\d| +[a-z]|[a-z-]+:).*'
+      application:
+        setup: "sed 's/to: stock, r.*: 9000/&, time: 8ms/' shop.yaml > timed.yaml"
+        settings: --traffic=timed.yaml --matrix=trade.csv --capacities=nodes.yaml
+        only: --clients --rate --service-time --cpu-share
+        keep: '^time .*'
       cluster: *cluster
   - name: traffic
     exempt: {--kube: is required}

@@ -348,7 +348,7 @@ rescheduling:
   application:
     services: [{name: a, cpu: 1, memory: 1}, {name: b, cpu: 1, memory: 1}]
     requests: {get: {to: a, then: [{to: b}]}}
-  nodes: {cpu: 10, memory: 10}
+  nodes: {cpu: 1000, memory: 10}
   start: spread
   service: {time: {fixed: 2ms}}
   duration: 6s
