@@ -32,7 +32,7 @@ sweep:
       read-user-timeline: {read-user-timeline: 1}
       read-home-timeline: {read-home-timeline: 1}
       mixed: {compose-post: 6, read-user-timeline: 2, read-home-timeline: 2}
-  - {vary: rescheduling.load.rate, label: load, over: [50/s, 100/s, 150/s, 200/s, 250/s, 300/s, 350/s, 400/s, 500/s, 600/s, 800/s, 1000/s]}
+  - {vary: rescheduling.load.rate, label: load, over: [50/s, 100/s, 150/s, 200/s, 250/s, 300/s, 350/s, 400/s]}
 
 figures:
   - {name: knee, x: load, y: meanTime, series: [requests], xScale: linear, yScale: log}

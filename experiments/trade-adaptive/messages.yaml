@@ -13,14 +13,14 @@ topologies:
 strategies:
   - {name: apart, policy: stay}
   # Moves them together at the first look.
-  - {name: together, policy: search}
+  - {name: together, policy: search, parameters: {objective: traffic}}
 
 rescheduling:
   application:
     services: [{name: client, cpu: 300, memory: 64}, {name: server, cpu: 300, memory: 64}]
     requests:
       put: {to: client, then: [{to: server, requestBytes: 1024, responseBytes: 100}]}
-  nodes: {cpu: 1000, memory: 8192}
+  nodes: {cpu: 4000, memory: 32768}
   pinned: [client]
   start: spread
   duration: 6s

@@ -13,11 +13,11 @@ topologies:
 strategies:
   - {name: apart, policy: stay}
   # Moves them together at the first look.
-  - {name: together, policy: search}
+  - {name: together, policy: search, parameters: {objective: traffic}}
 
 rescheduling:
   application: ../../graphs/pair.yaml
-  nodes: {cpu: 1000, memory: 8192}
+  nodes: {cpu: 4000, memory: 32768}
   start: spread
   duration: 60s
   warmUp: 10s
