@@ -271,7 +271,7 @@ fn load_separates_services_and_fails_if_no_node_keeps_up() {
     assert_eq!(code, Some(0), "{found}");
     assert_ne!(found["placement"]["web"], found["placement"]["db"]);
 
-    let (code, found) = place_application("--service-time 1ms --rate 110/s");
+    let (code, found) = place_application("--service-time 1ms --rate 110/s --cores 2");
     assert_eq!(code, Some(1), "{found}");
     assert!(
         found["does_not_fit"]

@@ -80,7 +80,7 @@ With --kube, the command recommends moves for the Deployments of a namespace, an
 --traffic and --matrix then override the data observed in the cluster.
 
 Exit code: 0 all services fit or --overload-price allows the excess, 1 some do not fit (the output
-lists the missing resources) or --rate overloads a node, 2 invalid input.")]
+lists the missing resources) or --rate overloads a node or a service, 2 invalid input.")]
 pub(super) struct PlaceArgs {
     /// Use the built-in example: 27 services on nine nodes
     #[arg(long, conflicts_with_all = ["traffic", "delays", "nodes", "services", "from"])]

@@ -49,22 +49,18 @@ impl PlacementReport<'_> {
         }
     }
 
-    /// Returns a one-line summary of the cost before and after, and the number of moves.
+    /// Returns a one-line summary of what the policy has minimised.
     pub(super) fn headline(&self) -> String {
-        let before = self.value(&self.initial);
-        let after = self.value(&self.decision.placed.placement);
-        let moves = format!(
-            "{} move{}",
-            after.moves,
-            if after.moves == 1 { "" } else { "s" }
-        );
         match self.times().filter(|_| self.decision.is_by_time) {
-            Some([before, after]) => format!("{before} → {after}, {moves}"),
-            None => format!("{}, {moves}", self.cost_change(&before, &after)),
+            Some([before, after]) => format!("mean response time {before} → {after}"),
+            None => self.cost_change(),
         }
     }
 
-    fn cost_change(&self, before: &Valuation, after: &Valuation) -> String {
+    /// Returns the cost before and after, and the number of moves.
+    fn cost_change(&self) -> String {
+        let before = self.value(&self.initial);
+        let after = self.value(&self.decision.placed.placement);
         let proven = if self.decision.placed.proven {
             ", proven optimal"
         } else {
@@ -76,7 +72,13 @@ impl PlacementReport<'_> {
         } else {
             String::new()
         };
-        format!("{} → {}{share}{proven}", before.traffic, after.traffic)
+        format!(
+            "{} → {}{share}{proven}, {} move{}",
+            before.traffic,
+            after.traffic,
+            after.moves,
+            if after.moves == 1 { "" } else { "s" }
+        )
     }
 
     pub(super) fn text(&self, explained: bool) -> String {
@@ -108,7 +110,7 @@ impl PlacementReport<'_> {
             for step in &moves {
                 let way = format!("{} → {}", self.node(step.from), self.node(step.to));
                 let gain = step.gain.as_kb_ms();
-                let then = step.after.as_kb_ms();
+                let then = step.after.as_kb_ms().abs();
                 writeln!(
                     text,
                     "{:width$}  {gain:>12.0}  {then:>12.0}  {}",
@@ -134,25 +136,8 @@ impl PlacementReport<'_> {
             self.decision.took.as_secs_f64() * 1000.0
         )?;
         writeln!(text, "before     {}", self.initial_description())?;
-        if self.decision.is_by_time {
-            let change = self.cost_change(&self.value(&self.initial), &after);
-            writeln!(text, "cost       {change}")?;
-            writeln!(
-                text,
-                "time       {}; {}",
-                self.headline(),
-                self.time_meaning()
-            )?;
-        } else {
-            if let Some([before, after]) = self.times() {
-                writeln!(
-                    text,
-                    "time       {before} → {after}; {}",
-                    self.time_meaning()
-                )?;
-            }
-            writeln!(text, "cost       {}", self.headline())?;
-        }
+        writeln!(text, "cost       {}", self.cost_change())?;
+        self.write_times(text)?;
         for shortage in self.shortages() {
             writeln!(text, "\nDoes not fit: {}", OneLine(shortage))?;
         }
@@ -243,12 +228,18 @@ impl PlacementReport<'_> {
             Some(mut predictor) => self.describe_reason(
                 &reason_by_time(evaluator, &mut predictor, service),
                 |time| format!("{:.1} ms", time.as_millis_f64()),
-                "but that is less than 1 %, or --max-moves rules out the move",
+                |node| {
+                    if evaluator.rank_after(service, node).violation > evaluator.rank().violation {
+                        "but --max-moves rules out the move"
+                    } else {
+                        "but that is less than 1 %"
+                    }
+                },
             ),
             None => self.describe_reason(
                 &reason(evaluator, service),
                 ToString::to_string,
-                "but --max-moves or --move-price rules out the move",
+                |_| "but --max-moves or --move-price rules out the move",
             ),
         }
     }
@@ -257,7 +248,7 @@ impl PlacementReport<'_> {
         &self,
         reason: &Reason<C>,
         show: impl Fn(&C) -> String,
-        not_worth: &str,
+        not_worth: impl Fn(usize) -> &'static str,
     ) -> String {
         let (node, gain, but) = match reason {
             Reason::Pinned => return "pinned: not allowed on any other node".to_owned(),
@@ -270,7 +261,7 @@ impl PlacementReport<'_> {
                 let lack = self.amount(*resource, *amount);
                 (node, gain, format!("but that node is short of {lack}"))
             }
-            Reason::NotWorth(node, gain) => (node, gain, not_worth.to_owned()),
+            Reason::NotWorth(node, gain) => (node, gain, not_worth(*node).to_owned()),
             Reason::Unseen(node, gain) => (
                 node,
                 gain,

@@ -14,24 +14,40 @@ impl PlacementReport<'_> {
         Some([&self.initial, &self.decision.placed.placement].map(|it| predictor.predict(it)))
     }
 
-    /// Says what the predicted time is, and what it leaves out.
-    pub(super) fn time_meaning(&self) -> &'static str {
-        let workload = self.problem.workload();
-        if workload.is_some_and(|workload| workload.clients.is_empty()) {
+    /// Writes the busiest node's load and the response times, if the requests are known.
+    pub(super) fn write_times(&self, text: &mut String) -> fmt::Result {
+        let Some(([before, after], workload)) = self.times().zip(self.problem.workload()) else {
+            return Ok(());
+        };
+        let (node, utilisation) = after.busiest;
+        if utilisation > 0.0 {
+            let (node, percent) = (self.node(node), utilisation * 100.0);
+            writeln!(
+                text,
+                "load       {percent:.0} % of the CPU of {node}, the busiest node"
+            )?;
+        }
+        let meaning = if workload.clients.is_empty() {
             "the predicted mean, without the way from --clients"
         } else {
             "the predicted mean response time"
-        }
+        };
+        writeln!(text, "time       {before} → {after}, {meaning}")
     }
 
-    /// Describes the node that cannot keep up with its load, if there is one.
+    /// Describes the service or the node that cannot keep up with its load, if there is one.
     pub(super) fn overload(&self) -> Option<String> {
-        let [_, after] = self.times()?;
-        let (node, utilisation) = after.busiest;
-        after.mean().is_none().then(|| {
-            let (node, percent) = (self.node(node), utilisation * 100.0);
-            format!("at this --rate, `{node}` would need {percent:.0} % of its CPU")
-        })
+        let [_, after] = self.times().filter(|[_, after]| after.mean().is_none())?;
+        let (name, utilisation, what) = match after.busiest_replica {
+            (service, utilisation) if utilisation > after.busiest.1 => {
+                (self.service(service), utilisation, "--cores")
+            }
+            _ => (self.node(after.busiest.0), after.busiest.1, "CPU"),
+        };
+        let percent = utilisation * 100.0;
+        Some(format!(
+            "at this --rate, `{name}` would need {percent:.0} % of its {what}"
+        ))
     }
 
     /// Writes the moves, each with the response time once it and those above it are made.

@@ -10,9 +10,6 @@ use longhaul_dataplane::workload::{RequestRate, ServiceTime};
 use longhaul_policies::placement::problem::{Draft, ServiceIndex};
 use longhaul_policies::placement::response_time::{Clients, RandomTime, ServiceReplicas, Workload};
 
-/// The threads of a service. Only its node then limits its computing.
-const UNLIMITED_CORES: usize = 1_000_000;
-
 #[derive(Debug, Clone, Args)]
 #[command(group(ArgGroup::new("computing").args(["service_time", "cpu_share"]).multiple(true)))]
 #[command(group(
@@ -31,6 +28,9 @@ pub(super) struct WorkloadArgs {
     /// Time that each call of the application computes, such as 1ms or exponential:1ms
     #[arg(long, value_name = "DURATION")]
     service_time: Option<ServiceTime>,
+    /// Number of calls on which each service can compute at once
+    #[arg(long, value_name = "N", default_value_t = 1, requires = "request_rate", value_parser = clap::value_parser!(u16).range(1..=1_024))]
+    cores: u16,
     /// Share of the times in the application or its traces that is computing, such as 40%
     #[arg(long, value_name = "SHARE", requires = "request_rate")]
     cpu_share: Option<Probability>,
@@ -71,7 +71,7 @@ impl WorkloadArgs {
         };
         let services = indices.iter().map(|index| ServiceReplicas {
             replicas: vec![*index],
-            cores: UNLIMITED_CORES,
+            cores: self.cores.into(),
         });
         let mut clients = Vec::new();
         for text in &self.clients {

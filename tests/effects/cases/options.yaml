@@ -629,6 +629,7 @@ subjects:
       - --clients=n3
       - --service-time=3ms
       - --service-time=3ms --rate=90/s
+      - --service-time=9ms --rate=120/s --cores=2
       - --service-time=3ms --rate=90/s --cpu-share=50%
       - --prometheus=monitoring/prometheus:9090
       - --metrics=istio
@@ -651,8 +652,8 @@ subjects:
       application:
         setup: "sed 's/to: stock, r.*: 9000/&, time: 8ms/' shop.yaml > timed.yaml"
         settings: --traffic=timed.yaml --matrix=trade.csv --capacities=nodes.yaml
-        only: --clients --rate --service-time --cpu-share
-        keep: '^time .*'
+        only: --clients --rate --service-time --cores --cpu-share
+        keep: '^(time|Does) .*'
       cluster: *cluster
   - name: traffic
     exempt: {--kube: is required}

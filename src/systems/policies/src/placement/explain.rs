@@ -103,6 +103,10 @@ pub fn reason_by_time(
         placement.set(service, node);
         predictor.predict(&placement).score()
     }));
+    let is_free = evaluator.problem().pinned(service).is_none();
+    if is_free && row.iter().all(|score| score.total_cmp(&row[0]).is_eq()) {
+        return Reason::Silent;
+    }
     let is_better = |node: NodeIndex| {
         row[node] < (1.0 - LEAST_GAIN) * row[evaluator.node(service)]
             && evaluator.rank_after(service, node).violation <= evaluator.rank().violation

@@ -381,6 +381,25 @@ fn unanswered_requests_are_the_answer() {
     assert_has(&line, &["mean response time: stay (", "100 % unanswered"]);
 }
 
+/// Packed onto one core, the services answer nothing. Apart, they answer for a while.
+#[test]
+fn strategy_without_answers_is_not_ranked_first() {
+    let plan = RESCHEDULING
+        .replace(
+            "{policy: stay}, {policy: pga}",
+            "{policy: pga}, {policy: stay}",
+        )
+        .replace("fixed: 2ms", "fixed: 205ms")
+        .replace("rate: 5/s", "rate: 5/s, arrivals: fixed")
+        .replace("duration: 6s", "duration: 200s\n  warmUp: 20s")
+        .replace("target: 1s", "target: 1ms");
+    let line = last_line(&plan);
+    assert_has(
+        &line,
+        &["mean response time: stay ", "pga (100 % unanswered)"],
+    );
+}
+
 #[test]
 fn ranking_over_many_cases_counts_the_leads() {
     let plan = BARE

@@ -106,14 +106,15 @@ fn leader(metric: &MetricDescription, observations: &[Observation]) -> Option<us
 }
 
 /// Lists the best entries, the worst, and those of the main claim. Entries with invalid or missing
-/// values come last, as their means flatter.
+/// values come last, and these values rank nothing, as they flatter.
 fn list_best(metric: &MetricDescription, mut entries: Vec<Entry>) -> String {
     entries.sort_by(|a, b| {
         let by_sum = match metric.better {
             MetricDirection::Less => a.sum().total_cmp(&b.sum()),
             MetricDirection::More => b.sum().total_cmp(&a.sum()),
         };
-        a.gaps().cmp(&b.gaps()).then(by_sum)
+        let by_values = b.means().count().cmp(&a.means().count());
+        a.gaps().cmp(&b.gaps()).then(by_values).then(by_sum)
     });
 
     let middle = MAX_VALUES - 1..entries.len().saturating_sub(1);
@@ -138,8 +139,10 @@ impl Entry<'_> {
             .filter_map(|observation| observation.mean)
     }
 
+    /// Returns the sum of the valid means.
     fn sum(&self) -> f64 {
-        self.means().sum()
+        let valid = self.observations.iter().filter(|it| it.is_whole);
+        valid.filter_map(|observation| observation.mean).sum()
     }
 
     /// Returns the number of conditions without a valid mean of all trials.

@@ -25,21 +25,37 @@ const OVERLOAD_PENALTY: f64 = 100_000.0;
 pub struct Prediction {
     /// The mean response time in milliseconds.
     pub(super) millis: f64,
-    /// The sum of the nodes' utilisations beyond [`SAFE_UTILISATION`].
+    /// The sum of the nodes' and replicas' utilisations beyond [`SAFE_UTILISATION`].
     unsafe_load: f64,
     /// The node with the highest utilisation, and that utilisation.
     pub busiest: (NodeIndex, f64),
+    /// The replica with the highest utilisation of its own cores, and that utilisation.
+    pub busiest_replica: (ServiceIndex, f64),
 }
 
 impl Prediction {
-    /// Returns the mean response time, or `None` if a node cannot keep up with its load.
+    /// Returns the mean response time, or `None` if a node or a replica cannot keep up with its load.
     pub fn mean(self) -> Option<Span> {
-        Span::from_millis_f64(self.millis).filter(|_| self.busiest.1 < 1.0)
+        Span::from_millis_f64(self.millis)
+            .filter(|_| self.busiest.1.max(self.busiest_replica.1) < 1.0)
     }
 
     /// Returns the value to minimise: the mean in milliseconds, plus a penalty for full nodes.
     pub fn score(self) -> f64 {
         self.millis + OVERLOAD_PENALTY * self.unsafe_load
+    }
+
+    /// Counts the utilisation of a node or a replica, and keeps the highest in `busiest`.
+    fn note_load(
+        &mut self,
+        index: usize,
+        utilisation: f64,
+        busiest: fn(&mut Self) -> &mut (usize, f64),
+    ) {
+        self.unsafe_load += (utilisation - SAFE_UTILISATION).max(0.0);
+        if utilisation > busiest(self).1 {
+            *busiest(self) = (index, utilisation);
+        }
     }
 }
 
@@ -76,6 +92,8 @@ struct NodeState {
     load: f64,
     threads: f64,
     factor: f64,
+    /// The share of the node's calls that queue for a thread instead of sharing a core.
+    queued: f64,
 }
 
 /// A kind of request, with what its prediction needs besides the placement.
@@ -128,6 +146,7 @@ impl<'a> Predictor<'a> {
                 load: 0.0,
                 threads: 0.0,
                 factor: 0.0,
+                queued: 0.0,
             }
         });
 
@@ -253,10 +272,16 @@ impl<'a> Predictor<'a> {
 
     /// Computes the waits of all replicas and nodes. The result has no response time yet.
     fn fill_nodes(&mut self, placement: &Placement) -> Prediction {
+        let mut prediction = Prediction {
+            millis: 0.0,
+            unsafe_load: 0.0,
+            busiest: (0, 0.0),
+            busiest_replica: (0, 0.0),
+        };
         for node in &mut self.nodes {
             (node.load, node.threads) = (0.0, 0.0);
         }
-        for (replica, &index) in self.replicas.iter_mut().zip(placement.nodes()) {
+        for (replica, (service, index)) in self.replicas.iter_mut().zip(placement.iter()) {
             if replica.load <= 0.0 {
                 continue;
             }
@@ -264,6 +289,9 @@ impl<'a> Predictor<'a> {
             let load = replica.load / node.speed;
             node.load += load;
             node.threads += replica.cores;
+            prediction.note_load(service, replica.load / replica.cores, |it| {
+                &mut it.busiest_replica
+            });
             if replica.node.replace(index) != Some(index) {
                 let residual = replica.load_of_squares / (2.0 * replica.load * node.speed);
                 replica.wait = wait_factor(replica.cores, load) * residual;
@@ -271,22 +299,15 @@ impl<'a> Predictor<'a> {
             }
         }
 
-        let mut prediction = Prediction {
-            millis: 0.0,
-            unsafe_load: 0.0,
-            busiest: (0, 0.0),
-        };
         for (index, node) in self.nodes.iter_mut().enumerate() {
             node.factor = if node.threads > node.cores {
                 wait_factor(node.cores, node.load)
             } else {
                 0.0
             };
-            let utilisation = node.load / node.cores;
-            prediction.unsafe_load += (utilisation - SAFE_UTILISATION).max(0.0);
-            if utilisation > prediction.busiest.1 {
-                prediction.busiest = (index, utilisation);
-            }
+            let calls = node.load * (1.0 + node.factor);
+            node.queued = calls / (calls + node.threads).max(f64::MIN_POSITIVE);
+            prediction.note_load(index, node.load / node.cores, |it| &mut it.busiest);
         }
         prediction
     }
@@ -294,7 +315,9 @@ impl<'a> Predictor<'a> {
     /// Returns the time of a call at a replica, without its own calls.
     fn own_time(&self, call: &Call, replica: ServiceIndex, node: NodeIndex) -> RandomTime {
         let (replica, node) = (&self.replicas[replica], &self.nodes[node]);
-        let factor = (node.factor - replica.own_factor).max(0.0);
+        // Queues are shorter for even times, whereas processor sharing depends only on the mean.
+        let shape = 1.0 + node.queued * (call.work.squared_cv() - 1.0) / 2.0;
+        let factor = (node.factor - replica.own_factor).max(0.0) * shape;
         let work = call.work * (1.0 / node.speed);
         let waits = RandomTime::from_millis(replica.wait + work.mean * factor, 1.0);
         work + waits + call.wait

@@ -33,6 +33,11 @@ impl RandomTime {
         self.variance + self.mean * self.mean
     }
 
+    /// Returns the square of the coefficient of variation.
+    pub(super) fn squared_cv(self) -> f64 {
+        self.variance / (self.mean * self.mean).max(f64::MIN_POSITIVE)
+    }
+
     /// Returns the later of two independent times. The mean is exact for constant times, and for
     /// normal ones with equal means.
     pub(super) fn later(self, other: Self) -> Self {

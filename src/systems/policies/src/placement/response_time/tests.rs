@@ -112,6 +112,10 @@ fn waits_match_closed_forms() {
         .unwrap()
         .predict(&Placement::new(vec![1, 1, 1]));
     assert_eq!((packed.mean(), packed.busiest), (None, (1, 1.5)));
+
+    let one_core_each = problem(draft(3, &[8_000], |_| 0), workload(100.0, 3, sequence(0.0)));
+    let mut predictor = Predictor::new(&one_core_each).unwrap();
+    assert_eq!(predictor.predict(&Placement::new(vec![0; 3])).mean(), None);
 }
 
 #[test]
