@@ -13,7 +13,7 @@ strategies:
 programs:
   duration: 1s
   load:
-    - {on: n1, run: "python3 run.py {source} {percent} {seed} {scratch}", files: [application.yaml]}
+    - {on: n1, run: "python3 run.py {source} {percent} {seed} {scratch}", files: [application.yml]}
   metrics:
     - {name: response, what: mean response time, unit: ms}
 

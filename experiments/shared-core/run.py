@@ -51,7 +51,7 @@ def measure(is_overloaded: bool) -> tuple[float, float]:
     proxy = {"apiVersion": "longhaul/v1", "listen": PROXY, "instances": "instances.json", "services": services}
     Path("proxy.json").write_text(json.dumps(proxy))
 
-    application = ["--application", "application.yaml"]
+    application = ["--application", "application.yml"]
     with ExitStack() as stack:
         for instance in instances:
             work = ["--work=cpu", f"--time={WORK_MS}ms", f"--proxy={PROXY}"]
@@ -75,7 +75,7 @@ def simulate(rate: float, is_overloaded: bool) -> tuple[float, float]:
         "topologies": [{"uniform": {"nodes": 2, "rtt": "1ms"}}],
         "strategies": [{"policy": "stay"}],
         "rescheduling": {
-            "application": "application.yaml",
+            "application": "application.yml",
             "nodes": {"cpu": 1000, "memory": 1024},
             "pinned": dict.fromkeys(SERVICES, "n1"),
             "service": {"time": {"fixed": f"{WORK_MS}ms"}},
@@ -92,7 +92,7 @@ def simulate(rate: float, is_overloaded: bool) -> tuple[float, float]:
 
 def main() -> None:
     source, percent, seed, folder = sys.argv[1:]
-    shutil.copy("application.yaml", folder)
+    shutil.copy("application.yml", folder)
     os.chdir(folder)
     rate = int(percent) * 10 / (WORK_MS * len(SERVICES))
     is_overloaded = int(percent) > 100

@@ -21,13 +21,13 @@ rescheduling:
     requests: {compose-post: /compose-post, read-user-timeline: /read-user-timeline, read-home-timeline: /read-home-timeline}
   pinned: {front: n1}
   start: spread
-  duration: 180s
+  duration: 120s
   warmUp: 5s
   load:
     rate: 20/s
     arrivals: poisson
     mix: {compose-post: 6, read-user-timeline: 2, read-home-timeline: 2}      # section 8.4, figure 11d
-  loadTest: {each: 10s, rates: [30/s, 60/s, 90/s, 120/s, 150/s]}
+  loadTest: {each: 6s, rates: [30/s, 60/s, 90/s, 120/s, 150/s]}
   timeout: 3s
   traffic: bytes
   trigger: {every: 5s, target: 170ms, errors: 5%, window: 15s, coolDown: 20s}

@@ -244,7 +244,7 @@ fn rejects_bad_clients() {
         .replace("vary: balancing.clients.each, over: [2, 3]", "vary: balancing.duration, over: [21s, 22s]");
     assert_refused(check, &plan, &[
         ("cores: 4", "cores: 0", "plan.yaml:11:31: cores is 0; it has to be from 1 to 1024"),
-        ("b: {}", "c: {}", "plan.yaml:11:35: there is no node `c` in two"),
+        ("b: {}", "c: {}", "plan.yaml:11:35: in two: there is no node and no region called `c`"),
         ("each: 1, ", "", "plan.yaml:12:12: clients need either `each` and `rate`, or `trace`"),
         ("trace: work.csv", "trace: work.csv, each: 1", "plan.yaml:12:12: clients need either `each` and `rate`, or `trace`"),
         ("on: [a]", "on: [c]", "plan.yaml:12:73: in two: there is no node and no region called `c`"),

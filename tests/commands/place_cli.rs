@@ -200,7 +200,9 @@ fn errors_include_file_position() {
     );
     let printed = refused(&[], &["--set", "efort=1"]);
     assert!(
-        printed.contains("`efort` is not a parameter of search; its parameters: effort, kicks"),
+        printed.contains(
+            "`efort` is not a parameter of search; its parameters: effort, kicks, objective"
+        ),
         "{printed}"
     );
     let printed = refused(

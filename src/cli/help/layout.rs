@@ -192,6 +192,17 @@ pub(super) const HEADINGS: &[(&str, &[&str], &[&str])] = &[
         &["within", "at_least", "window", "lateness"],
     ),
     (
+        "Response time",
+        &["service_time"],
+        &[
+            "clients",
+            "request_rate",
+            "service_time",
+            "cores",
+            "cpu_share",
+        ],
+    ),
+    (
         "Search",
         &["overload_price"],
         &[
@@ -269,10 +280,11 @@ pub(super) const COMMON: [(&str, &[&str]); 10] = [
 ];
 
 /// Options without a heading that `-h` leaves out.
-pub(super) const RARE: [&str; 26] = [
+pub(super) const RARE: [&str; 29] = [
     "assume",
     "backend",
     "context",
+    "cpu_share",
     "default_region",
     "error_query",
     "fail",
@@ -281,8 +293,10 @@ pub(super) const RARE: [&str; 26] = [
     "kubeconfig",
     "line",
     "link",
+    "millicores",
     "mtu",
     "names",
+    "node_cpu",
     "probe_secret",
     "probe_status",
     "quiet",

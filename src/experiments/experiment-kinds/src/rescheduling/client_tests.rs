@@ -19,7 +19,7 @@ fn load(policy: &str, application: &str, fields: &[&str]) -> Result<Plan, PlanEr
     let text = format!(
         "apiVersion: longhaul/v1\nname: it\ntestbed: simulation\ntopologies: [{{matrix: m.csv}}]\n\
          strategies: [{{policy: {policy}}}]\nrescheduling:\n  application: app.yaml\n  \
-         nodes: {{cpu: 9, memory: 9}}\n  duration: 20s\n  warmUp: 10s\n  \
+         nodes: {{cpu: 2000, memory: 9}}\n  duration: 20s\n  warmUp: 10s\n  \
          load: {{rate: 1000/s, arrivals: fixed}}\n  \
          trigger: {{every: 1s, window: 1s, target: 5ms, coolDown: 60s}}\n  {}\n",
         fields.join("\n  ")

@@ -61,7 +61,7 @@ fn response_times_match_processor_sharing() {
         let fields = format!(
             "{PACKED}, nodes: {{cpu: {cpu}, memory: 9}}, duration: {}s, timeout: 60s, \
              load: {{rate: {rate}/s}}, service: {{time: {time}, cores: {cores}}}",
-            30_000 / rate
+            16_000 / rate
         );
         let found = metric("{policy: stay}", SEQUENCE, &fields, "meanTime");
         assert_near(found[0], expected, &fields);

@@ -138,6 +138,7 @@ fn total_packet_loss_fails_requests() {
 fn idle_latency_matches_model() {
     let alone = PLAN
         .replace("20/s", "1/s, arrivals: fixed")
+        .replace("cpu: 1000", "cpu: 8000")
         .replace("  - {at: 20s, do: {matrix: heavy.csv}}\n", "  []\n");
     let plan = load(&format!("{alone}redraw: false\n")).unwrap();
     let outcome = &run(&plan)[0];

@@ -15,7 +15,7 @@ fn load(topology: &str, rest: &str) -> Result<Plan, PlanError> {
          topologies: [{{uniform: {{nodes: 2, delay: 5ms}}{topology}}}]\nstrategies: [{{policy: stay}}]\n\
          rescheduling:\n  application: {{services: [{{name: a, cpu: 1, memory: 1}}, {{name: b, cpu: 1, memory: 1}}], \
          requests: {{put: {{to: a, then: [{{to: b, requestBytes: 100000, responseBytes: 1000}}]}}}}}}\n  \
-         nodes: {{cpu: 10, memory: 10}}\n  start: spread\n  duration: 10s\n  load: {{rate: 10/s, arrivals: fixed}}\n  \
+         nodes: {{cpu: 1000, memory: 10}}\n  start: spread\n  duration: 10s\n  load: {{rate: 10/s, arrivals: fixed}}\n  \
          service: {{time: {{fixed: 1ms}}}}\n  localRtt: 0ms\n  trigger: {{every: 2s, target: 210ms, window: 5s, coolDown: 10s}}\n{rest}"
     );
     Plan::load(Path::new("plan.yaml"), |_| Ok(text.clone().into_bytes()))

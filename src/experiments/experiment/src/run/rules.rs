@@ -220,8 +220,15 @@ const CORRECTIONS: &[Correction] = &[
     },
     Correction {
         rules: Rules(9),
-        error: "services did not share their node's CPU, and `search` minimised only traffic",
-        affects: plans::reschedules,
+        error: "services did not share their node's CPU",
+        affects: |plan| {
+            plan.has("rescheduling.service") || plan.has("rescheduling.services.*.time")
+        },
+    },
+    Correction {
+        rules: Rules(9),
+        error: "`search` minimised traffic instead of the response time",
+        affects: |plan| plans::reschedules(plan) && plan.has_policy("search"),
     },
 ];
 

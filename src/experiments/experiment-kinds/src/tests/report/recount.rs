@@ -211,7 +211,7 @@ fn rescheduling_figures_match_the_files() {
   application:
     services: [{{name: a, cpu: 1, memory: 1}}, {{name: b, cpu: 1, memory: 1}}]
     requests: {{short: {{to: a}}, long: {{to: a, then: [{{to: b, times: 3}}]}}}}
-  nodes: {{cpu: 10, memory: 10}}
+  nodes: {{cpu: 1000, memory: 10}}
   start: spread
   service: {{time: {{logNormal: {{mean: 2ms, cv: 0.5}}}}}}
   duration: 12s

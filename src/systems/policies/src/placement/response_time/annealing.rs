@@ -22,7 +22,7 @@ const STAY_BONUS: f64 = 0.002;
 /// Trials per unit of effort, service and node.
 const TRIALS: u64 = 3;
 /// The least trials per unit of effort.
-const MIN_TRIALS: u64 = 40;
+const MIN_TRIALS: u64 = 150;
 /// The most trials per unit of effort, times the size of a prediction.
 const MAX_WORK: u64 = 400_000;
 

@@ -99,7 +99,7 @@ pub(super) const POLICY: Policy = Policy {
     name: "search",
     what: "longhaul's own anytime search, which improves a greedy placement by multilevel \
         annealing and random perturbations",
-    parameters: &[OBJECTIVE, EFFORT, KICKS],
+    parameters: &[EFFORT, KICKS, OBJECTIVE],
     build: |setting| {
         let search = Search {
             effort: setting.parameters.count(EFFORT.name),
