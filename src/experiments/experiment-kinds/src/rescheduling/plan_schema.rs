@@ -293,7 +293,7 @@ pub(super) struct TriggerDocument {
     pub(super) window: Located<FromStrValue<Span>>,
     /// Minimum time before the policy runs again.
     pub(super) cool_down: Located<FromStrValue<Span>>,
-    /// Share of the cost, or of the response time that `search` predicts, that a new placement must save.
+    /// Share of the cost or predicted response time that a new placement must save.
     pub(super) least_gain: Option<FromStrValue<Probability>>,
 }
 
