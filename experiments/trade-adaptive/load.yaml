@@ -42,34 +42,37 @@ figures:
 claims:
   - id: T10
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
-    says: "compose-post is faster with TraDE than with NetMARKS while no node is overloaded"
-    deviation: "the paper reports up to 12.3 % less time (0.88 times); synthetic services, so any gain of 1 % or more counts; a mixed load of 100 requests/s, and delays that change every 30 s"
+    says: "compose-post is faster with TraDE than with NetMARKS at 100 requests/s"
+    deviation: "the paper reports up to 12.3 % less time (0.88 times); synthetic services, so any gain of 1 % or more counts; a mixed load, and delays that change every 30 s"
     metric: meanTime
     request: compose-post
     of: TraDE
     over: NetMARKS
     atMost: 0.99
+    at: {load: 100/s}
     ours: ["the simulated services, their load and the trigger's timing"]
   - id: T10
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
-    says: "read-user-timeline is faster with TraDE than with NetMARKS while no node is overloaded"
+    says: "read-user-timeline is faster with TraDE than with NetMARKS at 100 requests/s"
     reported: "up to 48.3 % less time (0.52 times)"
-    deviation: "synthetic services, so any gain of 1 % or more counts; a mixed load of 100 requests/s, and delays that change every 30 s"
+    deviation: "synthetic services, so any gain of 1 % or more counts; a mixed load, and delays that change every 30 s"
     metric: meanTime
     request: read-user-timeline
     of: TraDE
     over: NetMARKS
     atMost: 0.99
+    at: {load: 100/s}
     ours: ["the simulated services, their load and the trigger's timing"]
   - id: T10
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11"}
-    says: "read-home-timeline is faster with TraDE than with NetMARKS while no node is overloaded"
-    deviation: "the paper reports up to 25.8 % less time (0.74 times); synthetic services, so any gain of 1 % or more counts; a mixed load of 100 requests/s, and delays that change every 30 s"
+    says: "read-home-timeline is faster with TraDE than with NetMARKS at 100 requests/s"
+    deviation: "the paper reports up to 25.8 % less time (0.74 times); synthetic services, so any gain of 1 % or more counts; a mixed load, and delays that change every 30 s"
     metric: meanTime
     request: read-home-timeline
     of: TraDE
     over: NetMARKS
     atMost: 0.99
+    at: {load: 100/s}
     ours: ["the simulated services, their load and the trigger's timing"]
   - id: T12
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4, figure 11d"}
@@ -78,6 +81,7 @@ claims:
     metric: serviceTime
     of: TraDE
     below: NetMARKS
+    at: {load: 100/s}
     ours: ["the simulated services, their load and the trigger's timing"]
   - id: T11
     source: {paper: "TraDE, arXiv 2411.05323", place: "section 8.4"}
@@ -87,9 +91,10 @@ claims:
     metric: good
     of: TraDE
     atLeast: 95%
+    assume: normal
     at: {load: 250/s}
     ours: ["the simulated services, their load and the trigger's timing"]
   # longhaul's own questions.
-  - {says: TraDE is faster than a placer that only packs, metric: meanTime, of: TraDE, below: packing}
-  - {says: search is faster than TraDE, metric: meanTime, of: search, below: TraDE}
+  - {says: TraDE is faster than a placer that only packs at 100 requests/s, metric: meanTime, of: TraDE, below: packing, at: {load: 100/s}}
+  - {says: search is faster than TraDE at 100 requests/s, metric: meanTime, of: search, below: TraDE, at: {load: 100/s}}
   - {says: search keeps the mean within the target at 300 requests/s, metric: meanTime, of: search, atMost: 210ms, at: {load: 300/s}}

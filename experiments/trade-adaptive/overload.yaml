@@ -48,6 +48,7 @@ claims:
     of: TraDE
     over: NetMARKS
     atLeast: 1.2
+    at: {service time: 5ms, millicores: 600}
     ours: ["the simulated services, their load and the trigger's timing"]
   - id: T14
     source: {paper: "TraDE, arXiv 2411.05323", place: "abstract; section 8.4, figure 13"}
@@ -57,6 +58,8 @@ claims:
     metric: goodput
     of: TraDE
     above: NetMARKS
+    assume: normal
+    at: {service time: 5ms, millicores: 600}
     ours: ["the simulated services, their load and the trigger's timing"]
   - id: T13
     source: {paper: "TraDE, arXiv 2411.05323", place: "abstract; section 8.4, figure 12"}
@@ -77,5 +80,6 @@ claims:
     metric: goodput
     of: TraDE
     above: NetMARKS
+    assume: normal
     at: {service time: 1ms, millicores: 600}
     ours: ["the simulated services, their load and the trigger's timing"]

@@ -397,7 +397,7 @@ subjects:
       plain: {file: 'rescheduling.service={@}', settings: "time={fixed: 60ms} cores=1", run: *rescheduling}
   - name: plan, rescheduling named service
     syntax: yaml
-    exempt: {cpuShare: needs calls with times; see cpu_tests.rs}
+    exempt: {cpuShare: needs calls with times; see tests/lab/rescheduling.rs}
     samples: [replicas=2, "time={fixed: 9ms}", cores=4, start=a, "nodes=[c]"]
     forms:
       plain: {file: 'rescheduling.services.stock={@}', settings: "start=c time={fixed: 150ms} cores=1", run: *rescheduling}

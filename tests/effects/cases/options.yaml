@@ -629,7 +629,7 @@ subjects:
       - --clients=n3
       - --service-time=3ms
       - --service-time=3ms --rate=90/s
-      - --service-time=9ms --rate=120/s --cores=2
+      - --service-time=3ms --rate=200/s --cores=8
       - --service-time=3ms --rate=90/s --cpu-share=50%
       - --prometheus=monitoring/prometheus:9090
       - --metrics=istio
