@@ -153,7 +153,8 @@ rescheduling:
   trigger: {every: 1s, target: 9s, window: 1s, coolDown: 1s}
 ";
 
-/// A request computes for 100 ms on half a core. With a core for each service, 20 would pass a second.
+/// A request computes for 100 ms on half a core. With a core for each service, 20 would pass a
+/// second.
 #[test]
 fn services_on_a_node_share_its_cpu() {
     run_on_private_host(|| {

@@ -8,7 +8,8 @@ use longhaul_policies::placement::explain::Move;
 use longhaul_policies::placement::response_time::{Prediction, Predictor};
 
 impl PlacementReport<'_> {
-    /// Returns the predictions for the initial and the computed placement, if the requests are known.
+    /// Returns the predictions for the initial and the computed placement, if the requests are
+    /// known.
     pub(super) fn times(&self) -> Option<[Prediction; 2]> {
         let mut predictor = Predictor::new(self.problem)?;
         Some([&self.initial, &self.decision.placed.placement].map(|it| predictor.predict(it)))

@@ -10,8 +10,8 @@ const MILLICORES_PER_CORE: u128 = 1_000;
 
 /// The processor time that a thread would have received if it had always been busy.
 ///
-/// All busy threads of a node advance equally fast. The value at which a job ends is therefore known
-/// on its arrival, although the time is not.
+/// All busy threads of a node advance equally fast. The value at which a job ends is therefore
+/// known on its arrival, although the time is not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CpuProgress(Moment);
 

@@ -44,7 +44,8 @@ struct LabFile {
 }
 
 impl LabPrograms {
-    /// Parses the programs of a lab file for these nodes and regions. Returns `None` if it has none.
+    /// Parses the programs of a lab file for these nodes and regions. Returns `None` if it has
+    /// none.
     pub fn parse(
         file: &Path,
         text: &str,

@@ -67,8 +67,8 @@ impl ReschedulingScenario {
 
     /// Returns the shares of the kinds of request that best explain the counted calls.
     ///
-    /// This is expectation maximisation for Poisson counts. Kinds that cause the same calls keep the
-    /// ratio of their weights in the application.
+    /// This is expectation maximisation for Poisson counts. Kinds that cause the same calls keep
+    /// the ratio of their weights in the application.
     fn estimated_mix(&self, counts: &WindowCounts, counts_round_trips: bool) -> Vec<f64> {
         let mut counted = CallsByPair::new();
         for ((caller, service), calls) in &counts.calls {

@@ -68,7 +68,8 @@ impl ScenarioInput<'_> {
         }
     }
 
-    /// Returns `true` if the sweep varies the field at the dot-separated `path`, or a field around it.
+    /// Returns `true` if the sweep varies the field at the dot-separated `path`, or a field around
+    /// it.
     pub fn sweeps(&self, path: &str) -> bool {
         self.document.sweep.iter().any(|axis| {
             let rest = path.strip_prefix(axis.vary.value.as_str());

@@ -5,7 +5,7 @@ use longhaul_core::topology::NodeIndex;
 use longhaul_core::units::Span;
 
 use super::problem::{Problem, ServiceIndex};
-use super::response_time::{LEAST_GAIN, Predictor};
+use super::response_time::{MIN_GAIN, Predictor};
 use super::{Cost, Evaluator, Loads, Overload, Placement};
 
 /// One of the moves that lead from the current placement to a new one. [`moves`] orders them
@@ -108,7 +108,7 @@ pub fn reason_by_time(
         return Reason::Silent;
     }
     let is_better = |node: NodeIndex| {
-        row[node] < (1.0 - LEAST_GAIN) * row[evaluator.node(service)]
+        row[node] < (1.0 - MIN_GAIN) * row[evaluator.node(service)]
             && evaluator.rank_after(service, node).violation <= evaluator.rank().violation
     };
     let span = |millis| Span::from_millis_f64(millis).unwrap_or_default();

@@ -1,7 +1,8 @@
 //! Simulated annealing on the predicted response time.
 //!
-//! Parallel calls and full nodes make that time no sum over pairs of services, so services cannot be
-//! merged as for the cost of traffic. A trial instead moves a whole group, and makes room for it.
+//! Parallel calls and full nodes make that time no sum over pairs of services, so services cannot
+//! be merged as for the cost of traffic. A trial instead moves a whole group, and makes room for
+//! it.
 
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -14,7 +15,7 @@ use crate::placement::problem::ServiceIndex;
 use crate::placement::{Evaluator, Placed, Placement, Problem, TimeUp};
 
 /// The share of the response time that moves must save. The prediction is not more exact.
-pub const LEAST_GAIN: f64 = 0.01;
+pub const MIN_GAIN: f64 = 0.01;
 
 /// The share of the response time that may be given up so that fewer services move.
 const STAY_BONUS: f64 = 0.002;
@@ -210,7 +211,7 @@ impl Annealing<'_, '_> {
         };
         if let Some(current) = self.problem.current().filter(is_allowed) {
             self.evaluator = Evaluator::new(self.problem, current.clone());
-            if self.rank() <= TimeRank(violation, score + LEAST_GAIN * millis) {
+            if self.rank() <= TimeRank(violation, score + MIN_GAIN * millis) {
                 return current;
             }
         }

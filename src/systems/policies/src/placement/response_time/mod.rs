@@ -11,7 +11,7 @@ mod queueing;
 mod tests;
 mod workload;
 
-pub use annealing::LEAST_GAIN;
+pub use annealing::MIN_GAIN;
 pub(super) use annealing::minimise;
 pub use predictor::{Prediction, Predictor};
 pub use queueing::RandomTime;

@@ -34,7 +34,8 @@ pub struct Prediction {
 }
 
 impl Prediction {
-    /// Returns the mean response time, or `None` if a node or a replica cannot keep up with its load.
+    /// Returns the mean response time, or `None` if a node or a replica cannot keep up with its
+    /// load.
     pub fn mean(self) -> Option<Span> {
         Span::from_millis_f64(self.millis)
             .filter(|_| self.busiest.1.max(self.busiest_replica.1) < 1.0)

@@ -16,8 +16,8 @@ pub struct ReschedulingDecision {
 }
 
 impl ReschedulingDecision {
-    /// Returns `true` if the policy's objective falls by at least the share `least_gain`, or if that
-    /// is 0.
+    /// Returns `true` if the policy's objective falls by at least the share `least_gain`, or if
+    /// that is 0.
     pub fn is_worth(&self, least_gain: f64) -> bool {
         let costs = [self.before, self.after].map(Cost::as_kb_ms);
         let [before, after] = self

@@ -57,7 +57,8 @@ impl<'a> PairwiseProgram<'a> {
         (all * all - same) / 2
     }
 
-    /// Returns the best nodes that the solver finds in time, or `None` if it finds none for some pod.
+    /// Returns the best nodes that the solver finds in time, or `None` if it finds none for some
+    /// pod.
     pub(super) fn solve(
         &self,
         backend: SolverBackend,
