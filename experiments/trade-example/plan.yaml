@@ -2,7 +2,7 @@
 #
 # From the paper: nine workers, the social network, three of the strategies and the target of 300 ms.
 # From the authors' repository: the three matrices, the services' requests for CPU, and one free core on each node.
-# Scaled down to about nine minutes on two cores:
+# Scaled down to about seven minutes on two cores:
 # - Delays change every 4 s instead of every 10 min. The trigger is faster too, but adapting still takes much of a phase.
 # - The services are synthetic and stateless, and start in a fraction of a second. They share the simulated CPU of their node.
 # - Clients send only compose-post. Each of its 19 calls computes for 5 ms, so six busy services use 60 % of a node.
@@ -12,7 +12,7 @@ question: Delays between nodes change, and the cluster is loaded. Which schedule
 mainFigure: response-times                            # figure 14
 testbed: lab
 seed: 1
-repetitions: 7                                        # each with another initial placement
+repetitions: 5                                        # each with another initial placement
 
 topologies:
   - {name: workers, matrix: trade-light.csv}
@@ -33,14 +33,14 @@ rescheduling:
   load: {rate: 20/s, arrivals: poisson, mix: {compose-post: 1}}
   service: {time: {logNormal: {mean: 5ms, cv: 1}}, cores: 4}
   startTime: 250ms
-  trigger: {every: 500ms, target: 300ms, window: 1s, coolDown: 2s}
+  trigger: {every: 500ms, target: 300ms, window: 1s, coolDown: 4s}
 
 timeline:
   - {at: 4s, label: medium, do: {matrix: trade-mid.csv}}
   - {at: 8s, label: heavy, do: {matrix: trade-heavy.csv}}
   - {at: 12s, label: light, do: {matrix: trade-light.csv}}
 
-# Seven repetitions decide the comparisons only if their differences are assumed to be normally distributed.
+# Five repetitions decide the comparisons only if their differences are assumed to be normally distributed.
 # Bounds include their ends, so that of the ratio lies 1 % from a tie.
 claims:
   - id: T10

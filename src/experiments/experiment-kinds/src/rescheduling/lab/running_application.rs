@@ -29,13 +29,27 @@ const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const PROBES: u32 = 5;
 
 impl LabApplication<'_> {
+    /// Makes `then` follow once all proxies have read the next list of instances.
     fn wait_for_proxies(&mut self, then: InstanceEvent, without: String) {
         self.pending.push(PendingInstanceChange {
             then,
-            generation: self.programs.generation,
+            generation: self.programs.generation + 1,
             without,
             nodes: (0..self.lab.nodes().len()).collect(),
         });
+    }
+
+    /// Returns an event of a change that all proxies have followed. Every proxy parses each list of
+    /// instances, so the changes of simultaneous moves share one.
+    fn poll_proxies(&mut self) -> anyhow::Result<Option<InstanceEvent>> {
+        if let Some(done) = self.pending.iter().position(|it| it.nodes.is_empty()) {
+            return Ok(Some(self.pending.remove(done).then));
+        }
+        let written = self.programs.generation;
+        if self.pending.iter().any(|it| it.generation > written) {
+            self.write_instances()?;
+        }
+        Ok(followed(&mut self.pending, &self.lab.files))
     }
 
     /// Records the timing of the plan's path change that began at `begun`.
@@ -69,8 +83,11 @@ impl RunningApplication for LabApplication<'_> {
         loop {
             self.lab.check_stop()?;
             let is_check_due = Instant::now() > self.next_check;
-            let event = self.poll_instances(is_check_due)?;
-            if let Some(event) = event.or_else(|| followed(&mut self.pending, &self.lab.files)) {
+            let event = match self.poll_instances(is_check_due)? {
+                None => self.poll_proxies()?,
+                event => event,
+            };
+            if let Some(event) = event {
                 return Ok(Some((self.lab.now(), event)));
             }
             let left = due.saturating_duration_since(Instant::now());
@@ -99,12 +116,10 @@ impl RunningApplication for LabApplication<'_> {
                 self.open.insert(number);
                 self.pending
                     .retain(|pending| pending.then != InstanceEvent::Idle(number));
-                self.write_instances()?;
                 self.wait_for_proxies(InstanceEvent::Known(number), String::new());
             }
             InstanceCommand::Withdraw(number) => {
                 self.open.remove(&number);
-                self.write_instances()?;
                 let name = instance_name(self.plan, number, self.instances[number]);
                 self.wait_for_proxies(InstanceEvent::Idle(number), name);
             }
