@@ -299,3 +299,28 @@ fn reports_start_up_errors() {
         "{message}"
     );
 }
+
+/// The call's time is all computing, which takes four times as long on a quarter of a core.
+#[test]
+fn computing_share_of_a_call_runs_on_the_nodes_cpu() {
+    let folder = tempfile::tempdir().unwrap();
+    let [application, cpu] = ["app.yaml", "cpu"].map(|name| folder.path().join(name));
+    let text = "apiVersion: longhaul/v1\nservices: [{name: a, cpu: 1, memory: 1}]\n\
+                requests: {get: {to: a, time: 100ms}}\n";
+    std::fs::write(&application, text).unwrap();
+    let line = format!(
+        "service --time 0ms --application {} --proxy 127.0.0.1:9 --cpu-share 100% \
+         --node-cpu {} --millicores 250",
+        application.display(),
+        cpu.display()
+    );
+    let service = Program::start(&Vec::from_iter(line.split_whitespace()));
+
+    let request = "GET / HTTP/1.1\r\nHost: s\r\nX-Longhaul-Request: get\r\n\r\n";
+    let begun = std::time::Instant::now();
+    assert_eq!(
+        send_request(service.address(), request).unwrap().status,
+        200
+    );
+    assert!(begun.elapsed().as_millis() >= 399, "{:?}", begun.elapsed());
+}
