@@ -281,3 +281,57 @@ fn load_separates_services_and_fails_if_no_node_keeps_up() {
             .contains("110 % of its CPU")
     );
 }
+
+/// A tree of 150 services on 40 nodes is too large for annealing on the time alone.
+#[test]
+fn large_application_is_no_slower_than_by_traffic() {
+    fn calls(service: usize) -> serde_json::Value {
+        let inner = (3 * service + 1..=3 * service + 3).filter(|other| *other < 150);
+        serde_json::json!({"to": format!("s{service}"), "then": Vec::from_iter(inner.map(calls))})
+    }
+
+    let folder = tempfile::tempdir().unwrap();
+    let services = (0..150).map(|number| format!("  - {{name: s{number}, cpu: 300, memory: 1}}\n"));
+    let nodes =
+        (1..=40).map(|number| format!("  n{number}: {{capacity: {{cpu: 2, memory: 1Gi}}}}\n"));
+    let rows = (0..40).map(|from| {
+        let delay = (0..40).map(|to| {
+            if from == to {
+                0
+            } else {
+                1 + (from * 7 + to * to) % 29
+            }
+        });
+        Vec::from_iter(delay.map(|delay: u32| delay.to_string())).join(",") + "\n"
+    });
+    let (services, tree) = (String::from_iter(services), calls(0));
+    for (name, text) in [
+        (
+            "app.yaml",
+            format!("apiVersion: longhaul/v1\nservices:\n{services}requests: {{get: {tree}}}\n"),
+        ),
+        (
+            "nodes.yaml",
+            format!(
+                "apiVersion: longhaul/v1\nnodes:\n{}",
+                String::from_iter(nodes)
+            ),
+        ),
+        ("net.csv", rows.collect()),
+    ] {
+        std::fs::write(folder.path().join(name), text).unwrap();
+    }
+
+    let [by_time, by_traffic] = ["auto", "traffic"].map(|objective| {
+        let line = format!("place -t app.yaml -m net.csv -N nodes.yaml --json --set effort=20 --set objective={objective}");
+        let output = Command::new(env!("CARGO_BIN_EXE_longhaul"))
+            .args(line.split_whitespace())
+            .current_dir(folder.path())
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let document: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        document["after"]["response_ms"].as_f64().unwrap()
+    });
+    assert!(by_time <= by_traffic, "{by_time} ms against {by_traffic}");
+}

@@ -254,7 +254,8 @@ fn place_reads_traces_and_keeps_their_stores() {
     expect_exit(folder, "import traces.jsonl.gz --output shop.yaml", 0);
     for application in ["traces.jsonl.gz", "shop.yaml"] {
         let options = "-m far.csv -N nodes.yaml -c current.yaml -o placed.yaml";
-        expect_exit(folder, &format!("place -t {application} {options}"), 0);
+        let printed = expect_exit(folder, &format!("place -t {application} {options}"), 0);
+        assert!(printed.contains("this is an estimate"), "{printed}");
         let placed = fs::read_to_string(folder.join("placed.yaml")).unwrap();
         assert_eq!(placed.matches(r#": "b""#).count(), 6, "{placed}");
         // The placement may have been edited, and a store needs its node.

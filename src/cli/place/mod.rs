@@ -197,11 +197,13 @@ pub(super) fn run(args: &PlaceArgs, out: &mut dyn Write) -> anyhow::Result<ExitC
         };
         return run_place(&args.namespace, options, &outputs, out);
     }
-    let problem = problem(args)?;
+    let inputs = inputs(args)?;
+    let problem = problem(args, &inputs)?;
     let report = PlacementReport {
         decision: solve::decide(args, &problem)?,
         problem: &problem,
         initial: start(&problem),
+        is_estimate: inputs.application.is_some_and(|it| it.is_estimate),
     };
     if !output_formatting::json_instead(&args.json, out, formats::PLACE, || {
         report.document(args.explain)
@@ -307,8 +309,7 @@ fn named(path: &Path, text: String) -> anyhow::Result<NamedFile> {
     Ok((path.display().to_string(), text.into_bytes()))
 }
 
-fn problem(args: &PlaceArgs) -> anyhow::Result<Problem> {
-    let inputs = inputs(args)?;
+fn problem(args: &PlaceArgs, inputs: &PlacementInputFiles) -> anyhow::Result<Problem> {
     let (mut draft, notes) = Files {
         traffic: source(&inputs.traffic),
         nodes: source(&inputs.nodes),

@@ -25,6 +25,8 @@ pub(super) struct PlacementReport<'a> {
     /// The initial placement: the current node of each existing service, and the node that
     /// Kubernetes would choose for each new one.
     pub(super) initial: Placement,
+    /// True if the application's round trips are not measured.
+    pub(super) is_estimate: bool,
 }
 
 impl PlacementReport<'_> {

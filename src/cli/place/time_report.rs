@@ -33,7 +33,12 @@ impl PlacementReport<'_> {
         } else {
             "the predicted mean response time"
         };
-        writeln!(text, "time       {before} → {after}, {meaning}")
+        writeln!(text, "time       {before} → {after}, {meaning}")?;
+        if self.is_estimate {
+            let advice = "this is an estimate; calibrate it with `longhaul import --delayed`";
+            writeln!(text, "           {advice}")?;
+        }
+        Ok(())
     }
 
     /// Describes the service or the node that cannot keep up with its load, if there is one.

@@ -5,7 +5,7 @@ use std::ops::{Add, Mul};
 
 use longhaul_core::units::Span;
 
-/// The utilisation beyond which a queue's wait is no longer predicted to grow.
+/// The highest utilisation for which a queue's wait is computed. Higher ones get the same wait.
 const SATURATED: f64 = 0.99;
 
 /// The mean and variance of a time, in milliseconds.

@@ -19,7 +19,7 @@
 //! region (`region_refinement`) alternates with global cycles. The outline and each region have
 //! few nodes, so they use tables of costs and population methods (`tables`).
 //!
-//! If the problem has a workload, a short search for its cost only gives the start of one for its
+//! If the problem has a workload, the search for its cost only gives the start of one for its
 //! [response time](super::response_time).
 //!
 //! All phases stop by counting trials, never by an own clock, and parallel work does not depend on
@@ -92,7 +92,8 @@ const OBJECTIVE: Definition = Definition {
     default: Value::Choice("auto"),
 };
 
-/// The divisor of the budget for the cost of traffic, if that search only gives a start.
+/// The divisor of a small problem's budget for the cost of traffic, if that search only gives a
+/// start. A large problem needs the whole budget, as annealing on the time improves it little.
 const START_DIVISOR: u64 = 10;
 
 pub(super) const POLICY: Policy = Policy {
@@ -180,9 +181,11 @@ impl Placer for ResponseTimeSearch {
         if !self.minimises_time(problem) {
             return self.0.place_telling(problem, time_up, on_progress);
         }
+        let is_small = problem_properties::is_small(problem);
+        let divisor = if is_small { START_DIVISOR } else { 1 };
         let mut search = Search {
-            effort: self.0.effort.div_ceil(START_DIVISOR),
-            kicks: self.0.kicks / START_DIVISOR,
+            effort: self.0.effort.div_ceil(divisor),
+            kicks: self.0.kicks / divisor,
             stream: self.0.stream.clone(),
         };
         let start = search.place(problem, time_up);
